@@ -18,7 +18,7 @@ const searches = {
 const nameOf = path => path.split('/').at(-1);
 const isSame = (some, others) => String(some.toSorted()) === String(others.toSorted());
 
-await withPage(async ({ address, page, row, button, said, put, send, shoot }) => {
+await withPage(async ({ address, page, row, button, said, put, post, send, shoot }) => {
   for (const { path, attributes } of photos) await put(`${path}?attributes=${encodeURIComponent(JSON.stringify(attributes))}`, 'a photo');
   await send('PUT', 'v1/directories/photos/out');
 
@@ -96,6 +96,49 @@ await withPage(async ({ address, page, row, button, said, put, send, shoot }) =>
     for (const path of arrived) await send('DELETE', `v1/files/${path}`);
   }
 
+  // A file that leaves the results while the question is open stays as it is.
+  const [spared, ...others] = photos.filter(({ attributes }) => attributes.labels?.includes('blurry')).map(({ path }) => path);
+  const moved = others.map(path => `photos/out/${nameOf(path)}`);
+  const intoOut = async confirm => {
+    await button('out', '#dialog').click();
+    await button(confirm, '#dialog').click();
+  };
+  const addLabel = async () => {
+    await page.getByRole('textbox', { name: 'Label' }).fill('seen');
+    await page.keyboard.press('Enter');
+  };
+  for (const [action, answer, outcome, changed] of [
+    ['Delete', () => button('Delete', '#dialog').click(), 'Deleted 2 items', others],
+    ['Move', () => intoOut('Move here'), 'Moved 2 items', [...others, ...moved]],
+    ['Label', addLabel, 'Added “seen” to 2 items', others],
+  ]) {
+    await search('labels=blurry spared!=true', 3);
+    await page.getByLabel('Select all').check();
+    await button(action, '#chosen').click();
+    await page.locator('dialog[open]').waitFor();
+    await post('patch', { paths: [spared], patch: { spared: true } });
+    await answer();
+    await said(outcome);
+    check(`${action} leaves what the search has ceased to find`, isSame(await touched(), changed));
+    await undo();
+    await post('patch', { paths: [spared], patch: { spared: null } });
+  }
+
+  // A label that a program has stored as a number is removed like a text.
+  const years = [['tax', 2024], [2024, '2024'], ['2024', 7]];
+  for (const [i, labels] of years.entries()) await put(`photos/year${i}?attributes=${encodeURIComponent(JSON.stringify({ labels }))}`, 'a bill');
+  for (const outcome of ['Removed “2024” from 3 items', 'Nothing that you selected has the label']) {
+    await search('year', 3);
+    await page.getByLabel('Select all').check();
+    await button('Label', '#chosen').click();
+    await page.getByRole('textbox', { name: 'Label' }).fill('2024');
+    await button('Remove', '#dialog').click();
+    await said(outcome);
+  }
+  const left = await files();
+  check('only that label is removed', String(years.map((_, i) => left.get(`photos/year${i}`))) === 'tax,undefined,7');
+  for (const i of years.keys()) await send('DELETE', `v1/files/photos/year${i}`);
+
   // A plain word also finds folders. The question then counts the files beneath them.
   await put('photos/Rome.txt', 'notes');
   await search('rome', 2);
@@ -121,4 +164,34 @@ await withPage(async ({ address, page, row, button, said, put, send, shoot }) =>
   await said('Restored');
   const unlabeled = photos.filter(({ attributes }) => !isKept(attributes)).map(({ path }) => path);
   check('Restore brings the results back', isSame([...(await files()).keys()], [...unlabeled, 'photos/Rome.txt']));
+
+  // After a commit, one selected row does not make the page read all results.
+  await put('many/0/row', 'x');
+  for (let i = 1; i <= 11; i++) {
+    await post('copy', { from: 'many', to: 'twin' });
+    await post('move', { from: 'twin', to: `many/${i}` });
+  }
+  await page.goto(`${address}#/many?search=row`);
+  await page.locator('#totals').getByText('2,048 found').waitFor();
+  await page.locator('#rows input').first().check();
+  const continued = [];
+  page.on('request', request => { if (/\/search\/.*after=[^&]/.test(request.url())) continued.push(request.url()); });
+  for (const [i, total] of ['2,049', '2,050'].entries()) {
+    await put(`many/row${i}`, 'x');
+    await page.locator('#totals').getByText(`${total} found`).waitFor();
+  }
+  check('the selection stays, and costs no further request', await page.locator('#how-many').textContent() === '1 selected' && continued.length === 0);
+
+  // "Undoing…" stays for as long as the undo takes.
+  await page.clock.install();
+  await button('Delete', '#chosen').click();
+  await button('Delete', '#dialog').click();
+  let release;
+  const held = new Promise(resolve => { release = resolve; });
+  await page.route('**/v1/undo', route => held.then(() => route.continue()));
+  await button('Undo', '#status').click();
+  await page.clock.fastForward(10_000);
+  check('a long undo is still shown', await page.locator('#status').textContent() === 'Undoing…');
+  release();
+  await said('Undone');
 });

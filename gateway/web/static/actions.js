@@ -1,11 +1,16 @@
 // What can be done to files and folders: each asks, does it, and says what came of it. Those
 // that return a boolean return whether it was done.
-import { Problem, client, makeFolder } from './api.js';
-import { askName, cancelButton, confirmed, count, h, modal, put, say } from './dom.js';
+import { Problem, address, client, makeFolder } from './api.js';
+import { askName, cancelButton, confirmed, count, h, modal, put, say, sayBusy } from './dom.js';
 import { explain } from './errors.js';
 import { pickFolder } from './picker.js';
 import { go, join, nameOf, parentOf, place, within } from './state.js';
-import { labels } from './values.js';
+import { isScalar, labels, memberOf, parse, valueOf } from './values.js';
+
+/** @typedef {(paths: string[]) => Promise<string[]>} Recheck returns the paths that still count once a question is answered */
+
+/** @type {Recheck} */
+const keepAll = async paths => paths;
 
 // What one request takes.
 const mostPaths = 4096, mostPatched = 40_000, mostCharacters = 2e6;
@@ -61,19 +66,20 @@ const undoing = revisions => (revisions.length ? async () => { for (const revisi
 /**
  * Sends any number of paths in requests, and says how far that came. A request may return its commit, which can then be undone.
  * @param {string} did @param {string[]} paths @param {Iterable<string[]>} parts @param {(paths: string[]) => Promise<number | void>} send
+ * @param {string} [unchanged] is said if no request has made a commit
  */
-async function each(did, paths, parts, send) {
+async function each(did, paths, parts, send, unchanged) {
   const revisions = [];
   let done = 0;
   const progress = () => `${did} ${done.toLocaleString()} of ${count(paths.length, 'item')}`;
   try {
     for (const part of parts) {
-      if (done) say(`${progress()}…`);
+      if (done) sayBusy(`${progress()}…`);
       const revision = await send(part);
       if (revision) revisions.push(revision);
       done += part.length;
     }
-    say(`${did} ${describe(paths)}`, undoing(revisions));
+    say(unchanged && revisions.length === 0 ? unchanged : `${did} ${describe(paths)}`, undoing(revisions));
   } catch (error) {
     say(`${done ? `${progress()}. ` : ''}${explain(error)}`, undoing(revisions));
   }
@@ -102,19 +108,20 @@ export async function rename(from) {
 }
 
 /** @param {string[]} chosen */
-export async function remove(chosen) {
-  const paths = outermost(chosen);
-  const question = `Delete ${await describeWithContents(paths, 0)}?`;
+export async function remove(chosen, recheck = keepAll) {
+  const question = `Delete ${await describeWithContents(outermost(chosen), 0)}?`;
   if (!await confirmed(question, 'What you delete can be restored from Deleted, for as long as the history is kept.', 'Delete', true)) return false;
+  const paths = outermost(await recheck(chosen));
   closeDetails(paths);
   return each('Deleted', paths, batches(paths), part => client.removeAll(part));
 }
 
 /** @param {string[]} chosen */
-export async function move(chosen) {
-  const paths = outermost(chosen);
-  const into = await pickFolder(`Move ${await describeWithContents(paths, 0)}`, 'Move here', place.path, new Set(paths));
+export async function move(chosen, recheck = keepAll) {
+  const asked = outermost(chosen);
+  const into = await pickFolder(`Move ${await describeWithContents(asked, 0)}`, 'Move here', place.path, new Set(asked));
   if (into === null) return false;
+  const paths = outermost(await recheck(chosen));
   const done = await each('Moved', paths, batches(paths), part => client.moveInto(into, part));
   if (done) closeDetails(paths);
   return done;
@@ -138,13 +145,56 @@ async function askLabel(question) {
   return { choice, text: input.value.trim() };
 }
 
-/** Adds a label to files and folders, or removes one. @param {string[]} paths */
-export async function label(paths) {
-  const { choice, text } = await askLabel(`Label ${describe(paths)}`);
+/**
+ * Groups the paths that have a label as a number or a boolean by the JSON of all their labels.
+ * @param {string[]} paths in the folder that is shown, or beneath @param {string} text
+ */
+async function groupByTypedLabel(paths, text) {
+  /** @type {Map<string, string[]>} */
+  const groups = new Map();
+  const value = valueOf(text);
+  if (typeof value === 'string' || !isScalar(value)) return groups;
+  const wanted = new Set(paths), top = place.path;
+  const query = { where: [JSON.stringify({ [labels]: value })], select: [labels], limit: mostPaths };
+  for (let after = '', isComplete = false; !isComplete;) {
+    const answer = await client.request(address('search', top, { ...query, after }), {});
+    const page = /** @type {{found: import('../../../client/typescript/src/index.js').Found[], complete: boolean, next?: string}} */ (parse(await answer.text()));
+    if (!page.complete && !page.next) throw new Error('The search takes too long. Search in a smaller folder.');
+    for (const { path, attributes } of page.found.filter(one => wanted.has(join(top, one.path)))) {
+      const key = JSON.stringify(memberOf(attributes, labels));
+      if (!groups.has(key)) groups.set(key, []);
+      groups.get(key)?.push(join(top, path));
+    }
+    after = page.next ?? '';
+    isComplete = page.complete;
+  }
+  return groups;
+}
+
+/** The server takes only texts out of a list. So a list that has the label as a number is replaced. @param {string[]} paths @param {string} text */
+async function removeLabel(paths, text) {
+  const groups = await groupByTypedLabel(paths, text);
+  const stored = new Map([...groups].flatMap(([key, group]) => group.map(path => [path, key])));
+  const parts = [paths.filter(path => !stored.has(path)), ...groups.values()].flatMap(group => [...batches(group, mostPatched)]);
+  /** @param {string[]} part */
+  const send = part => {
+    const key = stored.get(part[0]);
+    if (!key) return client.patchAll({ paths: part, remove: { [labels]: [text] } });
+    const before = parse(key);
+    const others = [before].flat().filter(one => one !== text && JSON.stringify(one) !== text);
+    return client.patchAll({ paths: part, patch: { [labels]: others.length > 0 ? others : null }, expected: { [labels]: before } });
+  };
+  return each(`Removed “${text}” from`, paths, parts, send, `Nothing that you selected has the label “${text}”.`);
+}
+
+/** Adds a label to files and folders, or removes one. @param {string[]} chosen */
+export async function label(chosen, recheck = keepAll) {
+  const { choice, text } = await askLabel(`Label ${describe(chosen)}`);
   if (choice !== 'add' && choice !== 'remove') return false;
-  say(`Labeling ${describe(paths)}…`);
-  const did = choice === 'add' ? `Added “${text}” to` : `Removed “${text}” from`;
-  return each(did, paths, batches(paths, mostPatched), part => client.patchAll({ paths: part, [choice]: { [labels]: [text] } }));
+  const paths = await recheck(chosen);
+  sayBusy(`Labeling ${describe(paths)}…`);
+  if (choice === 'remove') return removeLabel(paths, text);
+  return each(`Added “${text}” to`, paths, batches(paths, mostPatched), part => client.patchAll({ paths: part, add: { [labels]: [text] } }));
 }
 
 /** Copies something beside itself, under the first free name. @param {string} from @param {number} at */
@@ -161,10 +211,11 @@ async function duplicate(from, at) {
 }
 
 /** @param {string[]} chosen */
-export async function copy(chosen) {
-  const paths = outermost(chosen), { at } = place;
-  const into = await pickFolder(`Copy ${await describeWithContents(paths, at)}`, 'Copy here', place.path, null);
+export async function copy(chosen, recheck = keepAll) {
+  const { at } = place;
+  const into = await pickFolder(`Copy ${await describeWithContents(outermost(chosen), at)}`, 'Copy here', place.path, null);
   if (into === null) return false;
+  const paths = outermost(await recheck(chosen));
   if (paths.every(path => parentOf(path) === into)) return each('Copied', paths, paths.map(path => [path]), ([path]) => duplicate(path, at));
   return each('Copied', paths, batches(paths), part => client.copyInto(into, part, at));
 }

@@ -42,11 +42,17 @@ let hide;
  */
 export function say(text, undo) {
   const status = $('status'), quiet = () => { status.classList.remove('on'); status.replaceChildren(); };
-  const back = () => { say('Undoing…'); attempt(async () => { await undo(); say('Undone'); }); };
+  const back = () => { sayBusy('Undoing…'); attempt(async () => { await undo(); say('Undone'); }); };
   put(status, text, undo && h('button', { onclick: back }, 'Undo'));
   status.classList.add('on');
   clearTimeout(hide);
   hide = setTimeout(quiet, undo ? 15000 : Math.max(4000, 90 * text.length));
+}
+
+/** Tells what is under way, until its outcome is told. @param {string} text */
+export function sayBusy(text) {
+  say(text);
+  clearTimeout(hide);
 }
 
 /** Does something, and tells why if it fails. @param {() => unknown} action */

@@ -4,7 +4,7 @@ import { Problem, client } from './api.js';
 import { $, attempt, coalesced, field, h, kindOf, put, say } from './dom.js';
 import { save, saveFolder, saveSome } from './download.js';
 import { explain, isUnreachable } from './errors.js';
-import { List } from './list.js';
+import { List, absentFrom } from './list.js';
 import { crumbs } from './picker.js';
 import { showReading } from './reading.js';
 import { search } from './search.js';
@@ -45,7 +45,7 @@ const list = new List({
     if (key === 'Backspace') return place.path && enter(parentOf(place.path));
     if (!editable()) return;
     if (key === 'Delete' && list.chosen.size) return withSelection(actions.remove);
-    return item && attempt(() => (key === 'Delete' ? actions.remove([item.path]) : actions.rename(item.path)));
+    return item && attempt(() => (key === 'Delete' ? actions.remove([item.path], recheckHere()) : actions.rename(item.path)));
   },
   failed: error => (error instanceof Problem && error.code === 'forgotten' && !place.at ? refresh() : say(explain(error))),
   selected() {
@@ -232,11 +232,28 @@ export function changed(commit) {
   refresh();
 }
 
-/** Does something with the selection, which ends if that returns true. @param {(paths: string[]) => Promise<boolean | void>} action */
+/** Returns what leaves out the paths that the present search has ceased to find. @returns {actions.Recheck} */
+function recheckHere() {
+  const searched = { ...place };
+  return async paths => {
+    if (!searched.query || searched.at || searched.deleted) return paths;
+    // The list lags behind the commits, so the server is asked anew.
+    const { source, items } = await search(searched, order(), { offset: 0, find: '', signal: new AbortController().signal }, byAttribute);
+    const absent = await absentFrom(source, paths, items);
+    if (absent.size === paths.length) throw new Error('Nothing was changed, since the search no longer finds what you selected.');
+    return paths.filter(path => !absent.has(path));
+  };
+}
+
+/**
+ * Does something with the selection, which ends if that returns true.
+ * @param {(paths: string[], recheck: actions.Recheck) => Promise<boolean | void>} action
+ */
 function withSelection(action) {
   return attempt(async () => {
+    const recheck = recheckHere();
     const paths = await list.selection();
-    if (paths.length && await action(paths)) list.clear();
+    if (paths.length && await action(paths, recheck)) list.clear();
   });
 }
 

@@ -27,7 +27,23 @@ import { labels, showValue } from './values.js';
 export const pageSize = 200;
 const mostPages = 24;
 const mostAtOnce = 2;
+const fewestPaths = 1000; // in one request for paths
 const tallest = 8e6; // what browsers draw well, in pixels; beyond, a pixel of the bar is several rows
+
+/**
+ * Returns those of some paths that a source lacks. It reads only as far as the last of them.
+ * @param {Source} source @param {Iterable<string>} paths @param {Item[]} atHand some items of the source
+ */
+export async function absentFrom(source, paths, atHand) {
+  const absent = new Set(paths);
+  for (const item of atHand) absent.delete(item.path);
+  for (let from = 0; absent.size > 0 && from < source.count;) {
+    const to = Math.min(source.count, from + Math.max(from, absent.size, fewestPaths));
+    for (const path of await source.paths(from, to)) absent.delete(path);
+    from = to;
+  }
+  return absent;
+}
 
 export class List {
   /** @type {Set<string>} The paths that are selected, which need not be in memory as items. */
@@ -74,7 +90,7 @@ export class List {
       const active = again < 0 ? Math.min(this.active, this.count - 1) : offset + again;
       if (this.from >= 0) this.from = Math.min(this.count - 1, Math.max(0, this.from + active - this.active));
       this.active = active;
-      if (this.chosen.size) this.prune();
+      if (this.chosen.size) this.prune(items);
     } else {
       Object.assign(this, { active: -1, from: -1, chosen: new Set(), selecting: null });
       this.grid.scrollTop = 0;
@@ -84,12 +100,11 @@ export class List {
   }
 
   // prune unselects what is gone.
-  prune() {
+  prune(atHand) {
     const { source, chosen } = this;
-    this.pruning = source.paths(0, source.count).then(paths => {
+    this.pruning = absentFrom(source, chosen, atHand).then(absent => {
       if (source !== this.source) return;
-      const there = new Set(paths);
-      for (const path of chosen) if (!there.has(path)) chosen.delete(path);
+      for (const path of absent) chosen.delete(path);
       this.on.selected();
     }, this.on.failed);
   }
