@@ -79,7 +79,8 @@ func (r *replayer) targetChange(entity int64) (c changeInTarget, err error) {
 	isPatched := func() bool {
 		return !r.attributesOf(r.base, c.was).Settings().Equal(r.attributesOf(r.theirs, c.now).Settings())
 	}
-	c.touched = c.moved || c.rewritten || *c.was != *c.now && isPatched()
+	isStoredAgain := c.was.Entity != c.now.Entity && c.now.Kind == stardust.KindFile && r.isMadeAnew(r.to, c.now.Entity)
+	c.touched = c.moved || c.rewritten || isStoredAgain || *c.was != *c.now && isPatched()
 	return c, r.Err
 }
 

@@ -112,6 +112,17 @@ func (r *replayer) findHeirInTarget(entity int64) int64 {
 	return inPlace.Entity
 }
 
+// isMadeAnew reports whether a node is known to come from something other than an undo or a restore. Such a node outlives
+// the other side's removal of its predecessor, even if the two are equal.
+func (r *replayer) isMadeAnew(db *stardust.DB, entity int64) bool {
+	for first, err := range db.Transactions(entity) { // a commit's number follows those of its new entities
+		r.Fail(err)
+		run := first.Run()
+		return !first.Forgotten && (run == nil || run.Command != "undo" && run.Command != "restore")
+	}
+	return false
+}
+
 // lineageOf returns what is known of a change's node before the step.
 func (r *replayer) lineageOf(entity int64) lineage {
 	known, isKnown := r.lineages[entity]
@@ -221,8 +232,8 @@ func (s *commitStep) joinHeirs(kind stardust.RecordKind) {
 		s.newVacancies[c.entity] = nil
 		waiting, err := s.target.node(v.inTarget)
 		s.Fail(err)
-		if waiting == nil && c.after.Digest != v.last.Digest {
-			continue // both sides have removed the old file, so this is a new one
+		if waiting == nil && (c.after.Digest != v.last.Digest || s.isMadeAnew(s.from, c.entity)) {
+			continue // both sides have removed the old node, so this is a new one
 		}
 		last := *v.last
 		if s.PathOf(v.lastIn, last.Parent) == s.PathOf(s.after, c.after.Parent) {
