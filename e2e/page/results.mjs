@@ -167,16 +167,18 @@ await withPage(async ({ address, page, row, button, said, put, post, send, shoot
 
   // After a commit, one selected row does not make the page read all results.
   await put('many/0/row', 'x');
-  for (let i = 1; i <= 11; i++) {
+  for (let i = 1; i <= 8; i++) {
     await post('copy', { from: 'many', to: 'twin' });
     await post('move', { from: 'twin', to: `many/${i}` });
   }
+  // Short answers make these few files take several requests, as thousands would.
+  await page.route(/\/v1\/search\/many/, route => route.continue({ url: route.request().url().replace(/limit=\d+/, 'limit=200') }));
   await page.goto(`${address}#/many?search=row`);
-  await page.locator('#totals').getByText('2,048 found').waitFor();
+  await page.locator('#totals').getByText('256 found').waitFor();
   await page.locator('#rows input').first().check();
   const continued = [];
   page.on('request', request => { if (/\/search\/.*after=[^&]/.test(request.url())) continued.push(request.url()); });
-  for (const [i, total] of ['2,049', '2,050'].entries()) {
+  for (const [i, total] of [257, 258].entries()) {
     await put(`many/row${i}`, 'x');
     await page.locator('#totals').getByText(`${total} found`).waitFor();
   }
