@@ -166,11 +166,7 @@ await withPage(async ({ address, page, row, button, said, put, post, send, shoot
   check('Restore brings the results back', isSame([...(await files()).keys()], [...unlabeled, 'photos/Rome.txt']));
 
   // After a commit, one selected row does not make the page read all results.
-  await put('many/0/row', 'x');
-  for (let i = 1; i <= 8; i++) {
-    await post('copy', { from: 'many', to: 'twin' });
-    await post('move', { from: 'twin', to: `many/${i}` });
-  }
+  for (let i = 0; i < 256; i++) await put(`many/${i} row`, 'x');
   // Short answers make these few files take several requests, as thousands would.
   await page.route(/\/v1\/search\/many/, route => route.continue({ url: route.request().url().replace(/limit=\d+/, 'limit=200') }));
   await page.goto(`${address}#/many?search=row`);
