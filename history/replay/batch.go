@@ -37,6 +37,11 @@ func (s *commitStep) setAsideBatches(ctx context.Context, t *stardust.Transactio
 	s.readSet, s.pending = nil, pendingBatches{}
 	var isSetAside bool
 	switch {
+	case s.undoesLeftOutMerge():
+		isSetAside = true
+		for _, c := range s.changes {
+			c.isSetAside = true
+		}
 	case read == nil:
 		return nil
 	case s.keepsToEntities:

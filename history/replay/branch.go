@@ -41,6 +41,8 @@ type branchState struct {
 	keptBranches map[int64]int64
 	// hasUnmergedWork has the directories of which a merge was set aside, and the branches that lack such a merge.
 	hasUnmergedWork map[int64]bool
+	// leftOutHeads has what the merges that were set aside would have published.
+	leftOutHeads map[mergeHead]bool
 	// ourBranches has all branches of the source, also discarded ones. theirBranches has the target's entities.
 	ourBranches, theirBranches map[int64]bool
 	// ourNewBranches and theirNewBranches have those that were made since the common revision.
@@ -57,7 +59,7 @@ func (r *replayer) findBranches(ctx context.Context) error {
 		branches: make(map[int64]bool), sharedBranchTags: make(map[string]int64),
 		changedBranches: make(map[int64]bool), keptBranches: make(map[int64]int64), waitingTags: make(map[string]tree.Tag),
 		hasUnmergedWork: make(map[int64]bool), ourBranches: make(map[int64]bool), theirBranches: make(map[int64]bool),
-		ourNewBranches: make(map[int64]bool), theirNewBranches: make(map[int64]bool),
+		ourNewBranches: make(map[int64]bool), theirNewBranches: make(map[int64]bool), leftOutHeads: make(map[mergeHead]bool),
 	}
 	for t, err := range r.from.Transactions(r.common + 1) {
 		r.Fail(err)

@@ -8,7 +8,8 @@ package replay
 //     set aside. The same holds if the two sides have merged to different ends, or the target has replaced the branch.
 //   - Such a merge stays if it is forgotten or part of a program's transaction. The tag then stays where it is, and is
 //     marked as unclear.
-//   - The undo of a merge leaves a tag that the target has moved too. That undo counts as a correction in the merge's target.
+//   - An undo moves the tag back, but not behind the target's own merge. The undo of a merge before that one counts as a
+//     correction in the merge's target.
 //   - A new branch lacks the target's merges, although its revision follows them. So it records no origin then.
 
 import (
@@ -91,7 +92,17 @@ func (r *replayer) continuedRecord(tag tree.Tag, own int64) commit.TagEdit {
 			next.Branch, next.Base, next.Target = replayed.Branch, replayed.Base, replayed.Target
 		}
 		next.Merged = max(now.Merged, replayed.Merged)
-	case r.hasUnmergedWork[tag.Branch] && !r.lacksBase[tag.Name], isUndo && r.hasTargetMoved(&earlier):
+	case r.hasUnmergedWork[tag.Branch] && !r.lacksBase[tag.Name]:
+	case isUndo && r.hasTargetMoved(&earlier):
+		back := r.theirTags[tag.Name]
+		if tag.Revision > r.common {
+			back = replayed
+		}
+		if back.Revision < now.Revision && back.Target != nil { // the undone merge is one that the replay has repeated
+			next.Revision, next.Base, next.Time, next.IsAmended = back.Revision, back.Base, inside.Of(r.to).Now().UTC(), false
+			next.Target = &tree.Target{Directory: back.Target.Directory, Since: r.revisionAfter(tree.ThisCommit, own)}
+			r.noteLackOfBase(&tag)
+		}
 	case r.hasUnmergedWork[tag.Branch] || !r.mayMoveTag(&tag, &earlier, &now):
 		replayed.Unclear = r.revisionAfter(tree.ThisCommit, own)
 		r.addConflict(Conflict{Name: edit.Name, Tag: true, Reason: ReasonBranch})
@@ -129,68 +140,6 @@ func (r *replayer) isCommonRecord(tag *tree.Tag) bool {
 // hasTargetMoved reports whether a tag of the source records a common branch whose tag the target has moved.
 func (r *replayer) hasTargetMoved(tag *tree.Tag) bool {
 	return r.isCommonRecord(tag) && !r.theirTags[tag.Name].Time.Equal(r.commonTags[tag.Name].Time)
-}
-
-// hidesUndoneWork reports whether no merge will offer again what the source has undone, although the source still has the
-// branch. The undo has moved the source's tag back to tag. now is the target's tag, or nil.
-func (r *replayer) hidesUndoneWork(tag, now *tree.Tag) bool {
-	if !r.isCommonRecord(tag) || r.NodeOrNil(r.from.Tree().Get(tag.Branch)) == nil {
-		return false
-	}
-	return now == nil || r.NodeOrNil(r.to.Tree().Get(now.Branch)) == nil || r.hasTargetMoved(tag) && now.Revision > r.revisionFor(tag.Revision)
-}
-
-// wouldLoseBase reports whether the step's merge of a branch would leave that branch without a true base.
-func (s *commitStep) wouldLoseBase(branch int64) bool {
-	for name, tag := range tagsSetBy(s.transaction, &s.Keeper) {
-		earlier := s.ourTags[name]
-		if tag == nil || tag.Target == nil || tag.Branch != branch || !s.continuesRecord(tag) || tag.Revision == earlier.Revision {
-			continue
-		}
-		if s.theirNewBranches[s.counterpart(branch)] {
-			return true
-		}
-		now := s.tagInTarget(name)
-		canMergeAgain := now != nil && now.Unclear == 0 && s.NodeOrNil(s.to.Tree().Get(now.Branch)) != nil
-		return canMergeAgain && !s.mayMoveTag(tag, &earlier, now)
-	}
-	return false
-}
-
-// mayMoveTag reports whether the replay of a branch's move from earlier to tag gives a true base. now is the target's tag.
-func (r *replayer) mayMoveTag(tag, earlier, now *tree.Tag) bool {
-	if !r.isCommonRecord(earlier) {
-		return true
-	}
-	common, theirs := r.commonTags[tag.Name], r.theirTags[tag.Name]
-	if r.hasTargetMoved(earlier) {
-		areBothMerges := theirs.Revision > common.Revision && tag.Revision > earlier.Revision && theirs.Target != nil && now.Target != nil
-		if !areBothMerges || now.Target.Directory != r.counterpart(tag.Target.Directory) {
-			return false
-		}
-	}
-	isChanged, err := r.isChangedByTarget(common.Branch)
-	r.Fail(err)
-	return tag.Revision <= r.common || !isChanged || !r.hasChangedSince(max(theirs.Revision, r.common), theirs.Branch)
-}
-
-// hasChangedSince reports whether the target had changed a branch since a revision, other than by moving the branch.
-func (r *replayer) hasChangedSince(revision, branch int64) bool {
-	then, err := r.to.AsOf(revision)
-	if err != nil {
-		return true
-	}
-	from, errFrom := reads.PathIn(then.Tree(), branch)
-	to, errTo := reads.PathIn(r.theirs, branch)
-	if cmp.Or(errFrom, errTo) != nil {
-		return true
-	}
-	for pair, err := range inside.Of(r.to).Compare(then.Tree(), from, r.theirs, to) {
-		if err != nil || !r.StateToCopy(then.Tree(), pair.Before).IsLike(r.StateToCopy(r.theirs, pair.After)) {
-			return true
-		}
-	}
-	return false
 }
 
 // renumbered returns a tag of the source with the target's entities and revisions. own is as for continuedRecord.

@@ -4,7 +4,7 @@ package replay
 // conflict, or if its branch would lose its base (branch_tags.go). What it has read does not count, as it would for a program's transaction.
 //
 // A merge that is set aside changes nothing in the target. Its branch stays, with its tag, so the user can merge again.
-// Later merges of that branch are set aside too, since they build on the first.
+// Later merges of that branch are set aside too, since they build on the first. So are the undos of all those merges.
 //
 // Forgotten commits are replayed as one step, which has only the last state of the branch. There the merge's content
 // is kept in conflict copies, and the step's other changes are repeated.
@@ -72,15 +72,45 @@ func (s *commitStep) setAsideMerges(ctx context.Context, t *stardust.Transaction
 			s.addConflict(Conflict{Name: s.PathOf(s.after, merge.Source), Reason: ReasonSharedBranch, KeptAs: branch, OtherAt: cmp.Or(s.PathOf(s.after, merge.Target), "/")})
 		}
 		for _, c := range conflicts[merge.Revision] {
-			s.reportSetAsideMerge(c, merge, branch)
+			if !s.hasUnmergedWork[merge.Source] { // otherwise the conflict may be with the merge that was left out before
+				s.reportSetAsideMerge(c, merge, branch)
+			}
 		}
 		aside = append(aside, merge)
 		s.keepBranchOf(ctx, merge)
+		s.noteLeftOutHead(merge.Source)
 	}
 	for _, c := range s.changes {
 		c.isSetAside = len(aside) > 0 && slices.ContainsFunc(aside, func(m tree.MergeOf) bool { return m.Revision == s.revisionOf(c) })
 	}
 	return aside, s.Err
+}
+
+// mergeHead is a branch as of the revision that a merge has published.
+type mergeHead struct{ branch, revision int64 }
+
+// noteLeftOutHead records where the step's merge of a branch, which is set aside, has moved the source's tag.
+func (s *commitStep) noteLeftOutHead(branch int64) {
+	for _, tag := range tagsSetBy(s.transaction, &s.Keeper) {
+		if tag != nil && tag.Branch == branch && !s.keepsCopies {
+			s.leftOutHeads[mergeHead{branch, tag.Revision}] = true
+		}
+	}
+}
+
+// undoesLeftOutMerge reports whether the step is the undo of a merge that was set aside, or the undo of such an undo.
+func (s *commitStep) undoesLeftOutMerge() bool {
+	run := s.transaction.Run()
+	if run == nil || run.Command != commandUndo || s.includesForgotten {
+		return false
+	}
+	for name, tag := range tagsSetBy(s.transaction, &s.Keeper) {
+		earlier := s.ourTags[name].Revision
+		if tag != nil && tag.Revision != earlier && s.leftOutHeads[mergeHead{tag.Branch, max(tag.Revision, earlier)}] {
+			return true
+		}
+	}
+	return false
 }
 
 // revisionOf returns the source's last commit that is part of a change, or zero if that is forgotten.

@@ -30,6 +30,12 @@ import (
 	"github.com/stardustdb/stardust/internal/history/reads"
 )
 
+// The commands that package history records in its runs.
+const (
+	commandUndo    = "undo"
+	commandRestore = "restore"
+)
+
 // identities is what a replay knows of the nodes that stand for each other, besides replayer.nodes.
 type identities struct {
 	inSource, inTarget follow.Follower
@@ -118,7 +124,7 @@ func (r *replayer) isMadeAnew(db *stardust.DB, entity int64) bool {
 	for first, err := range db.Transactions(entity) { // a commit's number follows those of its new entities
 		r.Fail(err)
 		run := first.Run()
-		return !first.Forgotten && (run == nil || run.Command != "undo" && run.Command != "restore")
+		return !first.Forgotten && (run == nil || run.Command != commandUndo && run.Command != commandRestore)
 	}
 	return false
 }
