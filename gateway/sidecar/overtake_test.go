@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -110,8 +111,9 @@ func overtake(t *testing.T, seed uint64) {
 			return random.IntN(n)
 		}
 		pause := func(milliseconds int) { pass(time.Duration(1+draw(milliseconds)) * time.Millisecond) }
+		var hasDiskRecovered atomic.Bool
 		s.given.Mirror.VFS = vfs.NewFaulty(s.disk, func(op vfs.Op, _ string) error {
-			if op != vfs.OpOpen && op != vfs.OpRead && s.Context().Err() == nil && draw(4) == 0 {
+			if op != vfs.OpOpen && op != vfs.OpRead && !hasDiskRecovered.Load() && draw(4) == 0 {
 				pause([]int{20, 400, 2500}[seed%3])
 			}
 			return nil
@@ -140,6 +142,7 @@ func overtake(t *testing.T, seed uint64) {
 			})
 		}
 		clients.Wait()
+		hasDiskRecovered.Store(true) // while the disk stalls, the policy rightly tries again and again
 		pass(time.Minute)
 		if s.Status().BusyPaths > 0 {
 			s.Error("the path stays busy")
