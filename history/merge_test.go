@@ -133,7 +133,7 @@ func mergeByGit(t *testing.T, sides ...model) map[string]string {
 		return nil
 	}
 	failure, hasFailed := errors.AsType[*exec.ExitError](err)
-	if hasFailed && strings.Contains(string(failure.Stderr), "Assertion") { // for some swaps of a file with a directory
+	if hasFailed && regexp.MustCompile(`Assertion|BUG: `).Match(failure.Stderr) { // for some swaps of a file with a directory
 		t.Skipf("git has crashed: %s", failure.Stderr)
 	}
 	kit.Must(t, err)
