@@ -15,6 +15,8 @@ package history
 //  2. If such a directory is a branch, and was merged as of such a revision, then its target has the base too.
 //
 // Later work of the branch reaches only the branches that are made of it. Those never count as having the base.
+//
+// The tag of a deleted branch goes, so the tags that led through it take over its origin and its target.
 
 import (
 	"cmp"
@@ -146,18 +148,28 @@ func (g *branchGraph) targetsOf(branch *tree.Tag) (directories []int64) {
 	var found []tree.Target
 	add := func(target tree.Target, in *tree.Tag) {
 		target.Directory = g.present(target.Directory, in)
-		if target.Directory != branch.Branch && !slices.Contains(directories, target.Directory) {
-			found, directories = append(found, target), append(directories, target.Directory)
+		for _, has := range append([]tree.Target{target}, target.Former...) {
+			if has.Directory != branch.Branch && !slices.Contains(directories, has.Directory) {
+				found, directories = append(found, has), append(directories, has.Directory)
+			}
 		}
 	}
 	add(*branch.Target, branch)
 	origins := g.origins()
 	for i := 0; i < len(found); i++ { // add appends
 		has := found[i]
+		isMadeWithBase := func(other *tree.Tag) bool {
+			for _, origin := range origins[other.Branch] {
+				if origin.Directory == has.Directory || origin.Directory == branch.Branch {
+					return origin.Directory == has.Directory && has.HasBaseAt(origin.Revision)
+				}
+			}
+			return false
+		}
 		for j := range g.tags {
 			other := &g.tags[j]
 			switch {
-			case other.Origin != nil && origins[other.Branch] == has.Directory && has.HasBaseAt(other.Origin.Revision):
+			case isMadeWithBase(other):
 				add(tree.Target{Directory: other.Branch}, other)
 			case other.Target != nil && other.Branch == has.Directory && has.HasBaseAt(other.Revision):
 				add(*other.Target, other)
@@ -167,12 +179,14 @@ func (g *branchGraph) targetsOf(branch *tree.Tag) (directories []int64) {
 	return directories
 }
 
-// origins returns the present origin of each branch that records one.
-func (g *branchGraph) origins() map[int64]int64 {
-	origins := make(map[int64]int64)
+// origins returns the chain of origins of each branch that records one, with the present directories.
+func (g *branchGraph) origins() map[int64][]tree.Origin {
+	origins := make(map[int64][]tree.Origin)
 	for i, t := range g.tags {
-		if t.Origin != nil {
-			origins[t.Branch] = g.present(t.Origin.Directory, &g.tags[i])
+		chain := t.Origin.Chain()
+		for j := range chain {
+			chain[j].Directory = g.present(chain[j].Directory, &g.tags[i])
+			origins[t.Branch] = chain
 		}
 	}
 	return origins
@@ -181,13 +195,15 @@ func (g *branchGraph) origins() map[int64]int64 {
 // ancestorsOf returns a directory's origin, the origin of that one, and so on.
 func (g *branchGraph) ancestorsOf(directory int64) (ancestors []int64) {
 	origins := g.origins()
-	for {
-		origin, isKnown := origins[directory]
-		if !isKnown || slices.Contains(ancestors, origin) {
-			return ancestors
+	for len(origins[directory]) > 0 {
+		for _, origin := range origins[directory] {
+			if slices.Contains(ancestors, origin.Directory) {
+				return ancestors
+			}
+			directory, ancestors = origin.Directory, append(ancestors, origin.Directory)
 		}
-		directory, ancestors = origin, append(ancestors, origin)
 	}
+	return ancestors
 }
 
 // presentTargetOf returns the path of the first existing directory that has a branch's base, and whether there is one.
@@ -230,16 +246,38 @@ func (g *branchGraph) amend(tag tree.Tag) {
 	g.edit(commit.TagEdit{Name: tag.Name, New: &tag})
 }
 
+// maxOrigins bounds the size of a tag. A base that came through more deleted branches is no longer known.
+const maxOrigins = 8
+
 // remove makes the batch remove a branch's tag. The bases that the branch has passed on to its target are then recorded
-// as that target's.
+// as that target's. The branches that were made of it record its origin.
 func (g *branchGraph) remove(branch *tree.Tag) {
 	for _, other := range slices.Clone(g.tags) {
+		amended := other
 		if other.Target != nil && other.Target.Directory == branch.Branch && branch.Target != nil && other.Target.HasBaseAt(branch.Revision) {
-			other.Target = branch.Target
-			g.amend(other)
+			amended.Target = g.passedOn(*other.Target, *branch.Target)
+		}
+		chain := other.Origin.Chain()
+		if len(chain) > 0 && chain[len(chain)-1].Directory == branch.Branch {
+			chain = append(chain, branch.Origin.Chain()...)
+			amended.Origin = tree.LinkOrigins(chain[:min(len(chain), maxOrigins)])
+		}
+		if !amended.Equal(&other) {
+			g.amend(amended)
 		}
 	}
 	g.edit(commit.TagEdit{Name: branch.Name})
+}
+
+// passedOn returns the target that replaces a deleted one, which was merged into next.
+func (g *branchGraph) passedOn(deleted, next tree.Target) *tree.Target {
+	all := slices.Concat(next.Former, deleted.Former)
+	deleted.Former = nil
+	next.Former = slices.DeleteFunc(append(all, deleted), func(former tree.Target) bool {
+		isFormer := func(o tree.Origin) bool { return o.Directory == former.Directory }
+		return !slices.ContainsFunc(g.tags, func(t tree.Tag) bool { return slices.ContainsFunc(t.Origin.Chain(), isFormer) })
+	})
+	return &next
 }
 
 // removeAbandonedTags makes the batch remove the abandonedTags.

@@ -314,6 +314,25 @@ func TestBranchesAreListedAndDeleted(t *testing.T) {
 	})
 }
 
+func TestADeletedBranchStillLinksTheOthers(t *testing.T) {
+	const (
+		cousins = worked + "branch app mid; branch mid leaf; "
+		merged  = worked + "branch app mid; branch mid old; merge try mid; branch mid leaf; merge mid app; put try/b 2; "
+		made    = "begin; branch app mid; commit; put mid/n 1; branch mid leaf; rm leaf/n; "
+	)
+	tellAll(t, map[string]string{
+		"the origin's origin":  cousins + "delete mid; merge try leaf; has leaf a=1 b=0",
+		"two are deleted":      cousins + "branch leaf last; delete leaf; delete mid; merge try last; has last a=1 b=0",
+		"the older one first":  cousins + "branch leaf last; delete mid; delete leaf force; merge try last; has last a=1 b=0",
+		"catching up":          cousins + "delete mid; merge app leaf ! catch_up",
+		"made before the base": "branch app mid; put app/b 1; " + worked + "branch mid leaf; delete mid; merge try leaf ! no_base",
+		"a merge's target":     merged + "delete mid; merge try old ! no_base; merge try leaf; has leaf a=1 b=2",
+		"its own target":       merged + "delete mid; merge try app; has app a=1 b=2",
+		"another at its path":  merged + "delete mid; put mid/a 0; merge try mid ! no_base",
+		"it comes back":        made + "delete mid force; undo; merge mid leaf ! catch_up",
+	})
+}
+
 func TestATransactionBranchesMergesAndDeletes(t *testing.T) {
 	tellAll(t, map[string]string{
 		"merge and delete": worked + "begin; merge try app; list /try>/app:0; delete try; list; commit; has app a=1 b=0; tags 0",

@@ -162,7 +162,7 @@ func (r *replayer) renumbered(tag tree.Tag, own int64) tree.Tag {
 	case r.hasTargetMerged || r.beforeLastLeftOut != 0:
 		replayed.Origin = nil
 	default:
-		replayed.Origin.Revision = r.revisionFor(tag.Origin.Revision)
+		replayed.Origin = &tree.Origin{Directory: replayed.Origin.Directory, Revision: r.revisionFor(tag.Origin.Revision)}
 	}
 	return replayed
 }

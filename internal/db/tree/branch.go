@@ -34,6 +34,25 @@ type BranchRecord struct {
 type Origin struct {
 	Directory int64 `json:"directory"`
 	Revision  int64 `json:"revision"`
+	// Earlier is the origin of Directory, if that was a branch and has been deleted with its tag. Otherwise it is nil.
+	Earlier *Origin `json:"earlier,omitempty"`
+}
+
+// Chain returns an origin and its earlier ones, each without its Earlier. A nil origin has none.
+func (o *Origin) Chain() (chain []Origin) {
+	for ; o != nil; o = o.Earlier {
+		chain = append(chain, Origin{Directory: o.Directory, Revision: o.Revision})
+	}
+	return chain
+}
+
+// LinkOrigins returns the origin that has a [Origin.Chain].
+func LinkOrigins(chain []Origin) (first *Origin) {
+	for _, origin := range slices.Backward(chain) {
+		origin.Earlier = first
+		first = &origin
+	}
+	return first
 }
 
 // Target is a directory that has the base of a branch, and no later state of that branch.
@@ -44,6 +63,8 @@ type Target struct {
 	// Except has the later ranges of revisions in which the directory had another state of the branch. Each range
 	// begins with a merge, and ends before the undo of that merge.
 	Except [][2]int64 `json:"except,omitempty"`
+	// Former has the deleted branches that had the base too, and of which other branches were made.
+	Former []Target `json:"former,omitempty"`
 }
 
 // HasBaseAt reports whether the directory had the base at a revision.
@@ -75,17 +96,26 @@ func (t Tag) Renumbered(entity, revision func(int64) int64) Tag {
 	for i := range t.Altered {
 		replace(entity, &t.Altered[i])
 	}
-	if t.Origin != nil {
-		t.Origin = new(*t.Origin)
-		replace(entity, &t.Origin.Directory)
-		replace(revision, &t.Origin.Revision)
+	origins := t.Origin.Chain()
+	for i := range origins {
+		replace(entity, &origins[i].Directory)
+		replace(revision, &origins[i].Revision)
+	}
+	t.Origin = LinkOrigins(origins)
+	renumber := func(target *Target) {
+		replace(entity, &target.Directory)
+		replace(revision, &target.Since)
+		target.Except = slices.Clone(target.Except)
+		for i := range target.Except {
+			replace(revision, &target.Except[i][0], &target.Except[i][1])
+		}
 	}
 	if t.Target != nil {
-		t.Target = &Target{t.Target.Directory, t.Target.Since, slices.Clone(t.Target.Except)}
-		replace(entity, &t.Target.Directory)
-		replace(revision, &t.Target.Since)
-		for i := range t.Target.Except {
-			replace(revision, &t.Target.Except[i][0], &t.Target.Except[i][1])
+		t.Target = new(*t.Target)
+		renumber(t.Target)
+		t.Target.Former = slices.Clone(t.Target.Former)
+		for i := range t.Target.Former {
+			renumber(&t.Target.Former[i])
 		}
 	}
 	return t
