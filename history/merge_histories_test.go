@@ -68,8 +68,18 @@ func (r *repository) read(tree string) files {
 	return all
 }
 
+// base returns the tree that git compares two commits with. If they have several common ancestors, git merges those.
 func (r *repository) base(a, b string) files {
-	return r.read(strings.TrimSpace(string(kit.Run(r, r.git("", "merge-base", a, b)))))
+	ancestors := strings.Fields(string(kit.Run(r, r.git("", "merge-base", "--all", a, b))))
+	base := ancestors[0]
+	for _, other := range ancestors[1:] {
+		merged := r.merge(other, base, nil)
+		if merged == nil {
+			r.Skip("the common ancestors conflict, so git's base has conflict markers")
+		}
+		base = r.commit(merged, base, other)
+	}
+	return r.read(base)
 }
 
 func isBeneathAny(at string, tops []string) bool {
