@@ -249,6 +249,9 @@ func (p *played) merge(source, target *line) bool {
 		target.files = before
 		return false
 	}
+	if options.Since != "" && merged.Commit == 0 { // nothing records such a merge, so its skips are not settled
+		return false
+	}
 	target.head = p.commit(result, targetHead, head)
 	if options.Since != "" {
 		source.isUnclear, target.isUnclear = true, true
