@@ -255,3 +255,36 @@ func TestAPushBringsBackNoRevisionThatTheBucketHasForgotten(t *testing.T) {
 		t.Error("the revision is back, or the replay has lost a file")
 	}
 }
+
+// A push that stops at a revision carries a later purge without the commit of that purge.
+func TestAPushBringsBackNoNameThatTheBucketHasPurged(t *testing.T) {
+	for name, want := range map[string]error{"secret": nil, "other": ErrDiverged} {
+		t.Run("the file purges "+name, func(t *testing.T) {
+			db, store := newDB(t), newStore()
+			for _, file := range []string{"secret", "other", "copy"} {
+				put(t, db, file, []byte("shared"))
+			}
+			mustPush(t, db, store)
+			common, _ := rowsOf(t, db)
+			other := mustClone(t, store)
+			must(t, errOf(other.Purge(t.Context(), []string{"/secret"}, nil)))
+			must(t, errOf(Push(t.Context(), other, store, &PushOptions{At: common.Transaction})))
+
+			must(t, errOf(db.Purge(t.Context(), []string{"/" + name}, nil)))
+			put(t, db, "own", []byte("unpushed"))
+			forget(t, db, 1)
+			for _, err := range []error{errOf(Pull(t.Context(), db, store, nil)), errOf(Push(t.Context(), db, store, nil))} {
+				if !errors.Is(err, want) {
+					t.Fatalf("got %v, want %v", err, want)
+				}
+			}
+			if want != nil {
+				mustReplay(t, db, store)
+			}
+			clone := mustClone(t, store)
+			if errOf(clone.Tree().Resolve("secret")) == nil || string(content(t, clone, "own")) != "unpushed" {
+				t.Error("the purged name is back, or a file is lost")
+			}
+		})
+	}
+}

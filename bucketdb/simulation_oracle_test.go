@@ -646,7 +646,8 @@ func (t *memoryTables) supersedes(other *memoryTables) bool {
 		hasPayload := slices.ContainsFunc(f.payloads, func(p replica.Payload) bool { return listsPayload(t.payloads, p) })
 		hasChunk := slices.ContainsFunc(f.chunks, func(c replica.Chunk) bool { return slices.Contains(t.chunks, c) })
 		hasRevision := slices.ContainsFunc(t.records, func(r replica.Record) bool { return f.after.gaps.Has(r.ID) && !t.gaps.Has(r.ID) })
-		if f.purged != "" || hasPayload || hasChunk || hasRevision {
+		hasName := f.purged != "" && slices.ContainsFunc(t.records, func(r replica.Record) bool { return bytes.Contains(r.Bytes, []byte(f.purged)) })
+		if hasName || hasPayload || hasChunk || hasRevision {
 			return false
 		}
 	}

@@ -123,7 +123,7 @@ func (c *comparison) isAheadByCommits(ctx context.Context, r *Relation) (bool, e
 	return r.ReplacesState, err
 }
 
-// hasWhatLogForgot reports whether the file still has a revision or a payload that the log has forgotten.
+// hasWhatLogForgot reports whether the file still has a revision, a payload or a path that the log has forgotten.
 func (c *comparison) hasWhatLogForgot(ctx context.Context, rows replica.Reader) (has bool, _ error) {
 	ownGaps, errOwn := c.file.Gaps(ctx)
 	theirGaps, errTheirs := c.log.Gaps(ctx)
@@ -131,5 +131,46 @@ func (c *comparison) hasWhatLogForgot(ctx context.Context, rows replica.Reader) 
 	err := replica.Join(replica.PayloadsOf(ctx, c.file, 0, last), replica.PayloadsOf(ctx, rows, 0, last), func(_, theirs *replica.Payload) {
 		has = has || theirs == nil
 	})
-	return has || !ownGaps.Covers(theirGaps), cmp.Or(errOwn, errTheirs, err)
+	err = cmp.Or(errOwn, errTheirs, err)
+	if err != nil || has || !ownGaps.Covers(theirGaps) {
+		return err == nil, err
+	}
+	return c.hasPurgedPath(ctx, rows)
+}
+
+// hasPurgedPath reports whether the common commits give a node a name or a directory in the file, and not in the log.
+// The file must have forgotten every revision that the log has forgotten. A push that stops at a revision carries a
+// later purge without its commit, and a purge leaves no gap and need not free a payload.
+func (c *comparison) hasPurgedPath(ctx context.Context, rows replica.Reader) (has bool, _ error) {
+	end := c.head.After
+	if end.Forgets == 0 {
+		return false, nil
+	}
+	inLog := make(map[pathFact]bool)
+	errLog := eachPathFact(ctx, rows, end.Transaction, func(f pathFact) { inLog[f] = true })
+	errFile := eachPathFact(ctx, c.file, end.Transaction, func(f pathFact) { has = has || !inLog[f] })
+	return has, cmp.Or(errLog, errFile)
+}
+
+// pathFact is a name or a directory that a node has had. It has no revision, since a forget moves facts to later commits.
+type pathFact struct {
+	entity, parent int64
+	name           string
+}
+
+// eachPathFact calls fn with the names and directories that the transactions up to last set.
+func eachPathFact(ctx context.Context, rows replica.Reader, last int64, fn func(pathFact)) error {
+	return replica.RecordsOf(ctx, rows, 0, last).Each(func(r *replica.Record) error {
+		t, err := catalog.DecodeRecord(r.Bytes)
+		if err != nil {
+			return err
+		}
+		for _, f := range t.Facts {
+			isOfPath := f.Attribute == catalog.AttributeName || f.Attribute == catalog.AttributeParent
+			if isOfPath && f.Value.Kind != catalog.Retracted {
+				fn(pathFact{f.Entity, f.Value.Int, string(f.Value.Bytes)})
+			}
+		}
+		return nil
+	})
 }
