@@ -208,3 +208,19 @@ func TestARestoredBackupKeepsItsMovesAndNamesWhatIsPurged(t *testing.T) {
 		}
 	}
 }
+
+// The forget moves the facts of the first move to the label's commit, which then looks like a move by hand.
+func TestALabeledFileThatWasBackedUpAgainFollowsANewerBackup(t *testing.T) {
+	ours, theirs, common := diverged(t, "put a text; put diary 0; tag base")
+	file := &fstest.MapFile{Data: []byte("text")}
+	backUp(t, theirs, fstest.MapFS{"b": file}, 1, stardust.ImportOptions{})
+	play(t, theirs, "patch b {my {a 1}}; tag labeled")
+	backUp(t, theirs, fstest.MapFS{"b": file}, 2, stardust.ImportOptions{})
+	play(t, theirs, "forget")
+	backUp(t, ours, fstest.MapFS{"c": file}, 3, stardust.ImportOptions{})
+	report := must(replay.Commits(t.Context(), ours, theirs, common))
+	got := show(theirs, theirs.Tree())
+	if got != "#base #labeled c=textmy:{a:1} diary=3" || len(report.Conflicts) > 0 {
+		t.Errorf("got %s, %v", got, report.Conflicts)
+	}
+}

@@ -103,7 +103,18 @@ func (c *pathChange) isEdited() bool {
 	}
 	writer := c.lastNonImportWriter(written)
 	wasPut := writer != nil && writer.Revision > c.Common && !writer.IsRescued
-	return wasPut || !isIn(c.latest, c.rank.newestRoot)
+	return wasPut && !c.isBackedUpAgain(writer) || !isIn(c.latest, c.rank.newestRoot)
+}
+
+// isBackedUpAgain reports whether a complete import of the target has looked at the path after the commit writer, and
+// so stands for the node there. The writer may only seem to be an edit: a forget moves the facts of an earlier import
+// to a commit that labels the file. A removal never counts, since the labels would be lost with the file.
+func (c *pathChange) isBackedUpAgain(writer *Commit) bool {
+	newest := c.rank.newest
+	if newest == nil || newest.isPut() || !newest.IsFullMirror() || c.removesFile() {
+		return false
+	}
+	return newest.runStart > writer.Revision && newest.coverageOf(c.at, c.latest.isDirectory()) == ignore.Covered
 }
 
 // beforeAttributeEdits returns a node of the target as it was before its latest changes of only such
