@@ -68,6 +68,14 @@ func TestAMergeWithSinceFollowsARenameThatAForgetHasBlurred(t *testing.T) {
 	want(t, []string{mergeOnce(m, history.MergeOptions{Since: "fork"})}, "b=2")
 }
 
+func TestOnlyAMergeWithoutSinceFollowsAFileThatWasStoredAgain(t *testing.T) {
+	for since, result := range map[string]string{"": `1 conflict: b: renamed "a" to it, removed or renamed it`, "fork": "b=1"} {
+		m := &mishap{T: t, db: branched(t, "put /a A")}
+		m.tell("rm try/a; put try/a 1; mv try/a try/b; rm app/a")
+		want(t, []string{mergeOnce(m, history.MergeOptions{Since: since})}, result)
+	}
+}
+
 func TestAMergeHasItsMessage(t *testing.T) {
 	m := &mishap{T: t, db: branched(t, "put /a A")}
 	m.tell("put try/a 1")

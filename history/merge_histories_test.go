@@ -87,13 +87,18 @@ func isBeneathAny(at string, tops []string) bool {
 }
 
 // withRenames adds the other path of each rename to some paths to skip, since git sees only the renames of equal content.
-func (r *repository) withRenames(source, target string, skip []string) []string {
-	base, tree := r.base(source, target), r.read(source)
-	for from, old := range base {
-		for to, content := range tree {
-			isRenamed := identityOf(old) == identityOf(content) && tree[from] == "" && base[to] == ""
-			if isRenamed && (isBeneathAny(from, skip) || isBeneathAny(to, skip)) {
-				skip = append(skip, from, to)
+// A file that was stored at a removed file's path, and has left that path, can count as the removed file, renamed.
+func (p *played) withRenames(source, target string, skip []string) []string {
+	base, tree := p.base(source, target), p.read(source)
+	for known := 0; known < len(skip); {
+		known = len(skip)
+		for from, old := range base {
+			for to, content := range tree {
+				isSame := identityOf(old) == identityOf(content) || p.firstPaths[identityOf(content)] == from
+				isRenamed := isSame && tree[from] == "" && base[to] == ""
+				if isRenamed && isBeneathAny(from, skip) != isBeneathAny(to, skip) {
+					skip = append(skip, from, to)
+				}
 			}
 		}
 	}
@@ -134,12 +139,13 @@ type line struct {
 type played struct {
 	repository
 
-	random    *rand.Rand
-	db        *stardust.DB
-	lines     []*line
-	earlier   map[string][]string // all contents that each path has had
-	isRenamed bool                // files are renamed, so the two may differ in their conflicts
-	outcomes  map[string]int
+	random     *rand.Rand
+	db         *stardust.DB
+	lines      []*line
+	earlier    map[string][]string // all contents that each path has had
+	firstPaths map[string]string   // the path at which each identity was made, where files are renamed
+	isRenamed  bool                // files are renamed, so the two may differ in their conflicts
+	outcomes   map[string]int
 }
 
 func (p *played) pick(among []*line) *line { return among[p.random.IntN(len(among))] }
@@ -172,6 +178,7 @@ func (p *played) edit(l *line) {
 		content = identityOf(content) + "." + p.word()
 	case p.isRenamed:
 		content = p.word() + "." + p.word()
+		p.firstPaths[identityOf(content)] = at
 	default:
 		content = at + "." + p.word()
 	}
@@ -339,7 +346,7 @@ func TestWholeHistoriesAgreeWithGit(t *testing.T) {
 	kit.EachSeed(t, need.Seeds(t, 8, 1000), func(t *testing.T, seed uint64) {
 		p := &played{
 			repository: repository{T: t, directory: need.FastDir(t)}, random: rand.New(rand.NewPCG(seed, 3)), db: empty(t),
-			earlier: make(map[string][]string), isRenamed: seed%3 == 2, outcomes: make(map[string]int),
+			earlier: make(map[string][]string), firstPaths: make(map[string]string), isRenamed: seed%3 == 2, outcomes: make(map[string]int),
 		}
 		kit.Run(t, p.git("", "init", "--bare", "--template="))
 		app := &line{path: "/app", files: make(files), head: p.commit(nil)}

@@ -12,7 +12,8 @@ import (
 // nodes that the source has taken from their paths, by entity. joinRenames deletes the renamed ones from it.
 //
 // The same file has the same entity, or one that a save or an undo has given it. Where the history cannot tell, and in
-// any merge that stands for git's, it is enough that only those two files have that content.
+// any merge that stands for git's, it is enough that only those two files have that content. Such a merge
+// lastly joins a file that was removed and stored again with other content, as a replay does.
 func (p *mergePlan) joinRenames(nodes []*mergedNode, left map[int64]*mergedNode) {
 	arrived := make(map[int64]*mergedNode)
 	for _, n := range nodes {
@@ -46,11 +47,20 @@ func (p *mergePlan) joinRenames(nodes []*mergedNode, left map[int64]*mergedNode)
 			untraced = append(untraced, old)
 		}
 	}
-	p.Fail(files.Err)
 	for _, n := range arrived {
 		added = append(added, n.head)
 	}
 	for former, present := range follow.MatchByContent(untraced, added) {
 		join(former, present)
 	}
+	for _, old := range untraced {
+		if p.options.Since != "" || len(arrived) == 0 {
+			break
+		}
+		heir := files.FollowHeirs(old.Entity, p.base.revision)
+		if heir != nil && arrived[heir.Entity] != nil {
+			join(old.Entity, heir.Entity)
+		}
+	}
+	p.Fail(files.Err)
 }

@@ -129,25 +129,9 @@ func (s *commitStep) trialStep(ctx context.Context, t *stardust.Transaction) (*c
 	return trial, err
 }
 
-// keepAsConflictCopies keeps what the batches that are set aside have made or written in conflict copies, and leaves out
-// their other changes.
-func (s *commitStep) keepAsConflictCopies(context.Context) error {
-	for _, c := range s.changes {
-		if err := s.keepAsConflictCopy(c); err != nil {
-			return err
-		}
-		if err := s.commitPart(); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
+// keepAsConflictCopy is placeNode for a change that is set aside. It keeps what the change has made or written in a
+// conflict copy, and leaves out the rest.
 func (s *commitStep) keepAsConflictCopy(c *change) error {
-	if c == nil || !c.isSetAside || c.positioned || c.leftOut != "" {
-		return nil
-	}
-	c.positioned = true
 	if !s.keepsCopies || c.before != nil && !c.isRewritten() {
 		if c.after != nil && c.before != nil {
 			s.leaveOutAttributes(c)
@@ -158,9 +142,6 @@ func (s *commitStep) keepAsConflictCopy(c *change) error {
 	c.conflict = KindContent
 	if c.now != nil && s.copies[c.entity] {
 		return s.updateNode(c)
-	}
-	if err := s.keepAsConflictCopy(s.bySource[c.after.Parent]); err != nil {
-		return err
 	}
 	to, gone, occupant, err := s.destination(c)
 	if err != nil {

@@ -145,13 +145,9 @@ func (r *replayer) finishConflicts(ctx context.Context) error {
 // recordConflicts settles and opens the conflicts of a committed step.
 func (s *commitStep) recordConflicts(context.Context) error {
 	for _, c := range s.changes {
+		s.passOnConflicts(c)
 		if c.made && (c.conflict != "" || s.copies[c.after.Parent]) {
 			s.copies[c.entity] = true
-		}
-		if c.predecessor != 0 {
-			s.open[c.entity], s.differs[c.entity] = s.open[c.predecessor], s.differs[c.predecessor]
-			s.copies[c.entity] = s.copies[c.entity] || s.copies[c.predecessor]
-			delete(s.open, c.predecessor)
 		}
 		s.settleConflicts(c)
 		if c.conflicts() {
@@ -160,6 +156,25 @@ func (s *commitStep) recordConflicts(context.Context) error {
 		}
 	}
 	return s.Err
+}
+
+// passOnConflicts keeps the conflicts of a saved file apart from those of its backup and its temporary file. The file's
+// conflicts go to its heir. The temporary file's end with the save, and the backup begins without any.
+func (s *commitStep) passOnConflicts(c *change) {
+	if c.isBackup {
+		delete(s.open, c.entity)
+		delete(s.differs, c.entity)
+		delete(s.copies, c.entity)
+	}
+	if c.filled == nil {
+		return
+	}
+	for _, conflict := range s.open[c.entity] {
+		conflict.isSettled = true
+		delete(s.copies, c.entity)
+	}
+	s.open[c.entity], s.differs[c.entity] = c.filled.open, c.filled.differs
+	s.copies[c.entity] = s.copies[c.entity] || c.filled.isInCopies
 }
 
 // settleConflicts withdraws the open conflicts of a node that its new change has made pointless.

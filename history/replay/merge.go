@@ -41,8 +41,10 @@ func (r *replayer) recordMerges(t *stardust.Transaction, isBatch bool) error {
 			r.pending.merges = append(r.pending.merges, merge)
 		}
 	}
-	isOnlyMerges := mark.IsAlone && mark.LastTransaction <= r.applied && r.adjust == nil
-	r.pending.hasTransaction = r.pending.hasTransaction || isBatch && !isOnlyMerges
+	// The step's last batch decides, since a forget can leave the reads of an earlier merge without that merge's mark.
+	if isBatch {
+		r.pending.hasTransaction = !mark.IsAlone || mark.LastTransaction > r.applied || r.adjust != nil
+	}
 	return nil
 }
 

@@ -78,7 +78,7 @@ func (s *commitStep) willHaveDirectory(entity int64) (bool, error) {
 // moveNodes moves each changed node that the target has to its new name and directory.
 func (s *commitStep) moveNodes(context.Context) error {
 	for _, c := range s.changes {
-		if c.now == nil {
+		if c.now == nil || c.isSetAside {
 			continue
 		}
 		if err := s.placeNode(c); err != nil {
@@ -88,7 +88,7 @@ func (s *commitStep) moveNodes(context.Context) error {
 	return nil
 }
 
-// createNodes creates the changed nodes that the target lacks.
+// createNodes creates the changed nodes that the target lacks, and the conflict copies of those that are set aside.
 func (s *commitStep) createNodes(context.Context) error {
 	for _, c := range s.changes {
 		if err := s.placeNode(c); err != nil {
@@ -103,11 +103,14 @@ func (s *commitStep) createNodes(context.Context) error {
 
 // placeNode gives a node its name and directory in the target, once.
 func (s *commitStep) placeNode(c *change) error {
-	if c == nil || c.positioned || c.after == nil || c.leftOut != "" {
+	if c == nil || c.positioned || c.leftOut != "" {
 		return nil
 	}
 	c.positioned = true
 	switch {
+	case c.isSetAside:
+		return s.keepAsConflictCopy(c)
+	case c.after == nil:
 	case c.now == nil && c.before == nil:
 		return s.createNode(c, "")
 	case c.now == nil && c.after.Kind != stardust.KindFile: // the target has removed the directory with all its contents

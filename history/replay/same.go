@@ -69,6 +69,9 @@ type vacancy struct {
 	last     *stardust.Record // the node's last version
 	lastIn   stardust.Tree    // a tree that has last
 	inTarget int64            // the target's node, or zero
+	// open, differs and isInCopies are the node's entries in the replayer's maps, which the heir takes over.
+	open                map[conflictKey]*openConflict
+	differs, isInCopies bool
 }
 
 func newIdentities() identities {
@@ -107,7 +110,7 @@ func (r *replayer) findHeirInTarget(entity int64) int64 {
 	if old == nil || same != nil && reads.SlotOf(same) == reads.SlotOf(old) || r.targetPurge.Takes(entity, old.Revision) {
 		return entity
 	}
-	present, _ := r.inTarget.Follow(entity, r.common)
+	present := r.inTarget.FollowHeirs(entity, r.common)
 	if present != nil && !follow.IsBackup(present, old) {
 		return present.Entity
 	}
@@ -181,7 +184,7 @@ func (s *commitStep) awaitHeirs(isContested func(*change) bool) {
 			continue
 		}
 		leaves := c.after == nil || c.isMovedOrCreated()
-		if !leaves || c.isSetAside || c.leftOut != "" || c.predecessor != 0 || s.targetPurge.Takes(c.entity, c.before.Revision) || !isContested(c) {
+		if !leaves || c.isSetAside || c.leftOut != "" || c.filled != nil || s.targetPurge.Takes(c.entity, c.before.Revision) || !isContested(c) {
 			continue
 		}
 		keptBranch, err := s.keptBranchOf(c)
@@ -207,6 +210,7 @@ func (s *commitStep) awaitHeir(c *change, heir int64) {
 		return
 	}
 	v := &vacancy{lineage: c.lineage, last: c.before, lastIn: s.before}
+	v.open, v.differs, v.isInCopies = s.open[c.entity], s.differs[c.entity], s.copies[c.entity]
 	if c.now != nil {
 		v.inTarget = c.now.Entity
 	}
@@ -217,7 +221,7 @@ func (s *commitStep) awaitHeir(c *change, heir int64) {
 	}
 	// The backup that an editor has set aside is a file of its own.
 	delete(s.byTarget, v.inTarget)
-	*c = change{entity: c.entity, after: c.after}
+	*c = change{entity: c.entity, after: c.after, isBackup: true}
 }
 
 func (s *commitStep) vacancyFor(heir int64) *vacancy {
@@ -245,8 +249,10 @@ func (s *commitStep) joinHeirs(kind stardust.RecordKind) {
 		if s.PathOf(v.lastIn, last.Parent) == s.PathOf(s.after, c.after.Parent) {
 			last.Parent = c.after.Parent
 		}
-		c.predecessor, c.lineage, c.before, c.beforeIn = last.Entity, v.lineage, &last, v.lastIn
-		c.temporary = c.now
+		if !c.isMadeByBoth { // the target's own file stays under the temporary name
+			c.temporary = c.now
+		}
+		c.filled, c.lineage, c.before, c.beforeIn = v, v.lineage, &last, v.lastIn
 		s.setNodeInTarget(c, waiting)
 	}
 }
@@ -376,7 +382,7 @@ func (s *commitStep) recordIdentities(context.Context) error {
 			s.replacements[c.replaced.Entity], s.replaced[now] = now, cmp.Or(s.replaced[c.replaced.Entity], c.replaced.Entity)
 		}
 		_, isKnown := s.lineages[c.entity]
-		if isKnown || c.predecessor != 0 || c.isCopy || c.isMadeByBoth || c.entity <= s.common && c.common == nil {
+		if isKnown || c.filled != nil || c.isCopy || c.isMadeByBoth || c.entity <= s.common && c.common == nil {
 			s.lineages[c.entity] = c.lineage
 		}
 	}

@@ -69,6 +69,27 @@ func TestAFileIsFollowedThroughSavesAndUndos(t *testing.T) {
 	}
 }
 
+func TestAFileThatIsStoredAgainIsFollowedThroughMoves(t *testing.T) {
+	t.Parallel()
+	need.SlowUnderWine(t)
+	const moved = "d/b=0 d/e/c=0 d/z=1my:{k:1}"
+	for steps, want := range map[string]string{
+		unzip + "; mv d/a d/z":                             moved,
+		"mv d/a d/z; rm d/z; put d/z 1":                    moved,
+		"rm d/a; put d/a 2; " + unzip + "; mv d/a d/z":     moved,
+		unzip + "; mv d/a d/z; put d/a 2":                  "d/a=2 " + moved,
+		"fork s; rm s/a; put s/a 1; mv s/a s/z; publish s": moved,
+		"fork s; mv s/a s/z; rm s/z; put s/z 1; publish s": moved,
+	} {
+		for _, sides := range [][2]string{{label, steps}, {steps, label}} {
+			db, report := replayed(t, unbranched, sides[0], sides[1])
+			if published(db) != want || len(report.Conflicts) > 0 {
+				t.Errorf("%q: %s, want %s; %s", sides, published(db), want, summary(report.Conflicts))
+			}
+		}
+	}
+}
+
 func TestAConflictIsWhatBothHaveChangedInTheEnd(t *testing.T) {
 	t.Parallel()
 	need.SlowUnderWine(t)
@@ -116,6 +137,10 @@ func TestAConflictIsWhatBothHaveChangedInTheEnd(t *testing.T) {
 		{"put d/t 0; mv d/t d/a", "rm d/a", "d/a=0" + rest, ""},
 		{"rm d/e; put d/e/c 1", "rm d/e", "d/a=0 d/b=0 d/e/c=1", ""},
 		{label, "rm d/a; mv d/b d/a", "d/a=0my:{k:1} d/e/c=0", ""},
+		{"put d/e/t 1; mv d/e/t d/e/c", "mv d/e/c d/c; rm d/e", "d/a=0 d/b=0 d/c=1", ""},
+		{"mv d/e/c d/e/c~; put d/e/c 1; rm d/e/c~", "mv d/e/c d/c; rm d/e", "d/a=0 d/b=0 d/c=1", ""},
+		{sed, "put d/t 2; " + label, "d/a=1my:{k:1}" + rest + " d/t=2", ""},
+		{sed, "put d/t 1; " + label, "d/a=1my:{k:1}" + rest + " d/t=1", ""},
 		{"mv d/e d/f/e", "put d/f/x 1", "d/a=0 d/b=0 d/f/e/c=0 d/f/x=1", ""},
 		{"patch d/e {my {k 1}}; patch d/e {my null}", "rm d/e", "d/a=0 d/b=0", ""},
 	} {
@@ -224,7 +249,9 @@ func TestABranchGoesOnAfterAReplay(t *testing.T) {
 		"and discarded":                   {unbranched, "fork s; put s/b 1; " + work + "; discard s", "put d/a 2", "/d/a merge /s /d, /s branch", "/s:2", "put d/a 1; publish s", "d/a=1 d/b=1" + rest},
 		"with its named tag":              {unbranched, "branch s; " + work + "; discard s", "put d/a 2", "/d/a merge /s /d, /s branch, s branch", "/s:1", "", "d/a=2 d/b=0" + rest},
 		"beside forgotten work":           {shared, "rm s/e; " + work + "; put d/b 1; forget", "put d/a 2", "/d/a transaction /d/a~, /d/e transaction, /d/e/c transaction", "/s:3", "", "d/a~=1 d/a=2 d/b=1" + rest},
+		"into a directory made anew":      {shared + "; rm d/e/c", "rm d/e; undo; fork n; put n/e/n 1; put n/a 1; publish n; discard n; forget", "put d/a 2", "/d/a transaction /d/a~, /d/e/n transaction /d/e/n~", "/s:0", "", "d/a~=1 d/a=2 d/b=0 d/e/n~=1"},
 		"one of two forgotten":            {shared + "; fork n", work + "; put n/b 1; publish n; forget", "put d/a 2", "/d/a transaction /d/a~", "/n:0 /s:1", "", "d/a~=1 d/a=2 d/b=1" + rest},
+		"an empty one forgotten":          {shared, "put s/a 1; undo; publish s; discard s; fork s; " + work + "; discard s; forget", "put d/b 2", "", "", "", "d/a=1 d/b=2" + rest},
 		"discarded":                       {shared, work + "; discard s", label, "", "", "undo; " + corrected, "d/a=0my:{k:1} d/b=3" + rest},
 		"discarded while in use":          {shared, "discard s", "put s/a 1", "/s branch", "/s:1", "publish s", "d/a=1 d/b=0" + rest},
 		"removed and back":                {shared, "rm s; undo; " + work, "put x 1", "", "/s:0", corrected, "d/a=0 d/b=3" + rest},

@@ -20,8 +20,11 @@ type change struct {
 	now           *stardust.Record // in the target
 	theirs        changeInTarget   // what the target itself did to the node
 
-	// heir is the entity for which the node waits, and predecessor the one that has waited for the node; see same.go.
-	heir, predecessor int64
+	// heir is the entity for which the node waits, and filled the vacancy that has waited for the node; see same.go.
+	heir   int64
+	filled *vacancy
+	// isBackup says that the node has left a vacancy, and goes on as a file of its own.
+	isBackup bool
 	// temporary is what the target had for an heir before it was joined, and replaced the node whose place that has taken.
 	temporary, replaced *stardust.Record
 	// isRejoined says that the node's whole state is decided anew, and not only its last change.
@@ -143,7 +146,7 @@ func (r *replayer) newStep(ctx context.Context, t *stardust.Transaction, batches
 // directory that is removed, and then take its name.
 func (s *commitStep) mergePhases() []phase {
 	return []phase{
-		s.skipPurged, s.followFiles, s.uploadContent, s.keepAsConflictCopies, s.replaceSavedNodes,
+		s.skipPurged, s.followFiles, s.uploadContent, s.replaceSavedNodes,
 		s.parkMovedNodes, s.removeNodes, s.followDirectories, s.moveNodes, s.createNodes, s.updateNodes,
 	}
 }

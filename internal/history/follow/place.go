@@ -29,6 +29,31 @@ func (f *Follower) Heir(old, renamed *stardust.Record, path string, since, minEn
 	return came.Entity
 }
 
+// FollowHeirs is [Follower.Follow], but a removed node without a successor goes on in its [Follower.Heir]. So it finds a
+// file that was removed and stored again with other content, wherever that file was moved before or after.
+func (f *Follower) FollowHeirs(entity, since int64) (present *stardust.Record) {
+	for entity != 0 && f.Err == nil {
+		present = f.NodeOrNil(f.now.Get(entity))
+		next := f.Successor(entity, since)
+		if next == 0 && present == nil {
+			next = f.heirAfterRemoval(entity, since)
+		}
+		entity = next
+	}
+	return present
+}
+
+// heirAfterRemoval returns the heir of a removed node in that node's last place, or zero.
+func (f *Follower) heirAfterRemoval(entity, minEntity int64) int64 {
+	versions := f.versionsOf(entity)
+	if len(versions) == 0 || !versions[len(versions)-1].Removed {
+		return 0
+	}
+	last := &versions[len(versions)-1]
+	path := f.PathOf(f.tree(f.db.KeptBefore(last.Until)), entity)
+	return f.Heir(&last.Record, nil, path, last.Until-1, minEntity)
+}
+
 // IsBackup reports whether a file has the name of an editor's backup of the file old.
 func IsBackup(file, old *stardust.Record) bool {
 	return file.Kind == stardust.KindFile && file.Name != old.Name && saves.IsBackupName(file.Name, old.Name)
