@@ -51,6 +51,7 @@ func TestAFileIsFollowedThroughSavesAndUndos(t *testing.T) {
 		{vim + "; " + vim, "put d/a 2", "d/a~=1 d/a=2" + rest, "/d/a content /d/a~ /d/a"},
 		{sed + "; rm d/a", label, "d/a=1my:{k:1}" + rest, "/d/a removal /d/a"},
 		{unzip, "rm d/a", "d/a=1" + rest, ""},
+		{unzip + "; mv d/a d/z", "rm d/a", "d/b=0 d/e/c=0 d/z=1", ""},
 		{"put d/a 1; put d/n 1; rm d/b; mv d/e d/f", "rm d; undo", "d/a=1 d/f/c=0 d/n=1", ""},
 		{"rm d; undo", "put d/a 1; put d/n 1; rm d/b; mv d/e d/f", "d/a=1 d/f/c=0 d/n=1", ""},
 		{"rm d/e; undo", "rm d/e", "d/a=0 d/b=0", ""},
