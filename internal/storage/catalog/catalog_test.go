@@ -18,12 +18,19 @@ import (
 
 func openTest(t *testing.T) *Catalog {
 	t.Helper()
+	c := openUnclosed(t)
+	t.Cleanup(func() { _ = c.Close() })
+	return c
+}
+
+// openUnclosed is openTest for a test that closes the tables itself.
+func openUnclosed(t *testing.T) *Catalog {
+	t.Helper()
 	dsn := "file:" + filepath.Join(t.TempDir(), "c.db")
 	c, err := Open(dsn, Options{Readers: 2, Pragmas: []string{"PRAGMA journal_mode=wal", "PRAGMA synchronous=off", "PRAGMA mmap_size=0"}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = c.Close() })
 	return c
 }
 

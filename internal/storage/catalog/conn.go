@@ -228,9 +228,15 @@ func (c *conn) truncateWAL() {
 func (c *conn) close() (err error) {
 	defer c.recoverOutOfMemory(&err)
 	for _, s := range c.stmts {
-		_ = s.Close()
+		_ = c.closeStatement(s) // SQLite only repeats the error of the statement's last run
 	}
 	return translateError(c.sqlite.Close())
+}
+
+// closeStatement does not panic for a statement that ran out of memory, so that the connection can close afterward.
+func (c *conn) closeStatement(s *sqlite3.Stmt) (err error) {
+	defer c.recoverOutOfMemory(&err)
+	return s.Close()
 }
 
 func (c *conn) execAll(statements ...string) (err error) {

@@ -3,6 +3,8 @@ package catalog
 import (
 	"context"
 	"errors"
+	"io/fs"
+	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -204,8 +206,10 @@ func TestNoCommitWaitsForALongRead(t *testing.T) {
 }
 
 func TestALackOfMemoryIsAnErrorAndTheNextCallWorks(t *testing.T) {
-	c := openTest(t)
+	c := openUnclosed(t)
+	var log string
 	exhaust := func(v *View) error {
+		log = v.conn.sqlite.Filename("main").WAL()
 		_, err := v.conn.queryInt(`SELECT length(randomblob(900000000))`)
 		return err
 	}
@@ -228,4 +232,9 @@ func TestALackOfMemoryIsAnErrorAndTheNextCallWorks(t *testing.T) {
 		}
 		return errors.Join(errLost, errKept)
 	})
+	errClose := c.Close()
+	_, err := os.Stat(log)
+	if errClose != nil || !errors.Is(err, fs.ErrNotExist) { // SQLite removes its log with its last connection
+		t.Errorf("a connection is still open: %v, %v", errClose, err)
+	}
 }
