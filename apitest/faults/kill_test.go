@@ -268,8 +268,8 @@ func TestAnOpenAfterAKillLeavesTheFreeSpaceForLater(t *testing.T) {
 	t.Run("a file that ends too early is refused", func(t *testing.T) {
 		// The newest rows then name the free space at the beginning, and an older one the file's end.
 		kit.Must(t, access.Engine(s.db).Heap.Learn())
-		for i := range 100 {
-			_, err := s.db.Tree().WriteFile("newer", noise.Bytes(uint64(10+i), 100), nil)
+		for i := range 100 { // without names, so that the tables need no new extent at the file's end
+			_, err := store(s.db, noise.Bytes(uint64(10+i), 100))
 			kit.Must(t, err)
 		}
 		if lengthOf(t, s.path) != named {
