@@ -59,11 +59,10 @@ func (l *factsAfterBackup) isEdit(hasTime bool) bool {
 	return l.inBatch || l.ofFile || l.ofPath && !l.ofOthers || (l.ofPath || l.ofContent) && !hasTime
 }
 
-// mayBeOfImport reports whether all that makes isEdit true may have moved here from the backup s. paths are those of the
-// node before and after, and modified is its last modification time.
-func (l *factsAfterBackup) mayBeOfImport(s *backups.Commit, paths []string, modified time.Time) bool {
-	isOnlyMoved := len(paths) == 2 && paths[0] != paths[1] && !l.ofOthers
-	return !l.inBatch && !isOnlyMoved && !modified.IsZero() && !modified.After(s.Time)
+// mayBeOfImport reports whether all that makes isEdit true may have moved here from the backup s. modified is the
+// node's last modification time. Even a bare move may be the backup's: a label that is set and removed again leaves no fact.
+func (l *factsAfterBackup) mayBeOfImport(s *backups.Commit, modified time.Time) bool {
+	return !l.inBatch && !modified.IsZero() && !modified.After(s.Time)
 }
 
 // isBackedUpAgain reports whether a backup of the source after a revision has replaced whatever was at a path.
@@ -112,7 +111,8 @@ func (r *replayer) findEditsAfter(ctx context.Context, s *backups.Commit) error 
 		}
 		isOutside := slices.ContainsFunc(paths, func(at string) bool { return !backups.IsWithin(at, s.Destinations) })
 		// In doubt a change is an edit, unless the source has not kept its result either.
-		isOfImport := facts.mayBeOfImport(s, paths, file.ModTime) && r.isBackedUpAgain(paths[len(paths)-1], after.Revision())
+		isResultKept := slices.ContainsFunc(paths, func(at string) bool { return !r.isBackedUpAgain(at, after.Revision()) })
+		isOfImport := facts.mayBeOfImport(s, file.ModTime) && !isResultKept
 		if facts.ofPath && isOutside || facts.isEdit(!file.ModTime.IsZero()) && !isOfImport {
 			for _, at := range paths {
 				r.restorer.Edited[at] = true

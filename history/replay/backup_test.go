@@ -224,3 +224,37 @@ func TestALabeledFileThatWasBackedUpAgainFollowsANewerBackup(t *testing.T) {
 		t.Errorf("got %s, %v", got, report.Conflicts)
 	}
 }
+
+// The label leaves no fact of its own, so its commit looks like a move by hand.
+func TestARemovedLabelAfterAForgottenBackupMeetsNoConflict(t *testing.T) {
+	ours, theirs, common := diverged(t, "put a text; put diary 0; tag base")
+	file := &fstest.MapFile{Data: []byte("text")}
+	backUp(t, ours, fstest.MapFS{"old/b": file}, 1, stardust.ImportOptions{})
+	play(t, ours, "patch old/b {my 1}; patch old/b {my null}; tag unlabeled")
+	backUp(t, theirs, fstest.MapFS{"new/c": file}, 2, stardust.ImportOptions{})
+	backUp(t, ours, fstest.MapFS{"new/c": file}, 3, stardust.ImportOptions{})
+	play(t, ours, "forget")
+	report := must(replay.Commits(t.Context(), ours, theirs, common))
+	got := show(theirs, theirs.Tree())
+	if got != "#base #unlabeled diary=3 new/ new/c=text" || len(report.Conflicts) > 0 {
+		t.Errorf("got %s, %v", got, report.Conflicts)
+	}
+}
+
+func TestAMoveByHandAfterAForgottenBackupLeavesAPathThatNoLaterBackupCovers(t *testing.T) {
+	ours, theirs, common := diverged(t, "put diary 0; tag base")
+	file := &fstest.MapFile{Data: []byte("text")}
+	later := stardust.ImportOptions{Exclude: []string{"/inbox"}}
+	backUp(t, ours, fstest.MapFS{"inbox/a": file}, 1, stardust.ImportOptions{})
+	play(t, ours, "tag first")
+	backUp(t, ours, fstest.MapFS{"inbox/a": file}, 2, stardust.ImportOptions{})
+	play(t, ours, "mv inbox/a b; tag moved")
+	backUp(t, theirs, fstest.MapFS{"inbox/a": file}, 3, stardust.ImportOptions{})
+	backUp(t, ours, fstest.MapFS{"b": file}, 4, later)
+	play(t, ours, "forget")
+	report := must(replay.Commits(t.Context(), ours, theirs, common))
+	got := show(theirs, theirs.Tree())
+	if got != "#base #first #moved b=text diary=4 inbox/" || len(report.Conflicts) > 0 {
+		t.Errorf("got %s, %v", got, report.Conflicts)
+	}
+}
