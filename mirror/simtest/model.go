@@ -57,6 +57,7 @@ type object struct {
 	// set while a new download may join one in line.
 	gets, allowed int
 	group         bool
+	gapEnd        int64    // the offset at which the last GET of a download ended well, or zero
 	download      attempts // of the latest download
 	gaveUp        int      // when a download had last failed too often
 	calls         []string // to the remote that exclude each other
@@ -256,8 +257,8 @@ func (s *simulation) removed(path objectstore.Path) {
 	s.mutated(path)
 }
 
-// downloadBegins is told of a GET that a download makes.
-func (s *simulation) downloadBegins(l *life, path objectstore.Path) {
+// downloadBegins is told of a GET that a download makes, and of its first offset.
+func (s *simulation) downloadBegins(l *life, path objectstore.Path, start int64) {
 	if !isSingle(path) || s.hasEnded(l) {
 		return
 	}
@@ -265,7 +266,12 @@ func (s *simulation) downloadBegins(l *life, path objectstore.Path) {
 	defer s.mu.Unlock()
 	ob := s.object(path)
 	s.attemptBegins(l, ob)
-	ob.gets++
+	// A download asks for the bytes before and behind those of a read's draft separately.
+	skipsDraftedBytes := ob.drafted && ob.gapEnd > 0 && start > ob.gapEnd
+	if !skipsDraftedBytes {
+		ob.gets++
+	}
+	ob.gapEnd = 0
 	if ob.gets > ob.allowed {
 		s.fail(fmt.Sprintf("single flight: %d GETs of %q for %d downloads and faults", ob.gets, path, ob.allowed))
 	}
@@ -350,9 +356,9 @@ func (s *simulation) downloadDisowned(path objectstore.Path) {
 	s.object(path).download.disowned = true
 }
 
-// downloadEnds is told of its end, and how many GETs it may give rise to because
-// it went wrong.
-func (s *simulation) downloadEnds(l *life, path objectstore.Path, more int) {
+// downloadEnds is told of a GET's end, the offset that the GET has reached, and how
+// many more GETs may follow because it went wrong.
+func (s *simulation) downloadEnds(l *life, path objectstore.Path, reached int64, more int) {
 	if !isSingle(path) || s.hasEnded(l) {
 		return
 	}
@@ -361,7 +367,7 @@ func (s *simulation) downloadEnds(l *life, path objectstore.Path, more int) {
 	ob := s.object(path)
 	ob.allowed += more
 	if more == 0 {
-		ob.group = false
+		ob.group, ob.gapEnd = false, reached
 	}
 	ob.admit("get")
 }

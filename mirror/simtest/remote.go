@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"math"
 	"net"
 	"net/url"
 	"os"
@@ -113,7 +114,8 @@ func (r *remote) Get(ctx context.Context, path objectstore.Path, options *object
 	}
 	download := op == objectstore.OpGet && opOf(ctx) == nil
 	if download {
-		r.s.downloadBegins(r.l, path)
+		start, _, _ := options.Range.Resolve(math.MaxInt64) // the store reports an invalid range
+		r.s.downloadBegins(r.l, path, start)
 	}
 	describes := isDescribe(opOf(ctx), options)
 	if describes {
@@ -124,7 +126,7 @@ func (r *remote) Get(ctx context.Context, path objectstore.Path, options *object
 	if err != nil {
 		if download {
 			r.s.downloadWent(path, false, true)
-			r.s.downloadEnds(r.l, path, 1)
+			r.s.downloadEnds(r.l, path, 0, 1)
 		}
 		if describes && errors.Is(err, errInjected) {
 			r.s.downloadWent(path, false, true)
@@ -134,7 +136,7 @@ func (r *remote) Get(ctx context.Context, path objectstore.Path, options *object
 	if result.Body != nil {
 		result.End += v.lie
 		result.Meta.Size += v.lie
-		result.Body = &remoteBody{r: r, inner: result.Body, ctx: ctx, path: path, cut: v.cut, lie: v.lie, size: result.End - result.Start, piece: max(1, (result.End-result.Start)/3), download: download}
+		result.Body = &remoteBody{r: r, inner: result.Body, ctx: ctx, path: path, cut: v.cut, lie: v.lie, start: result.Start, size: result.End - result.Start, piece: max(1, (result.End-result.Start)/3), download: download}
 	}
 	return result, nil
 }
@@ -164,6 +166,7 @@ type remoteBody struct {
 	inner    io.ReadCloser
 	ctx      context.Context //nolint:containedctx // a body is canceled by the context of its Get
 	path     objectstore.Path
+	start    int64
 	size     int64
 	piece    int64
 	cut      int64
@@ -208,7 +211,7 @@ func (b *remoteBody) Close() error {
 			b.r.s.downloadDisowned(b.path)
 		}
 		b.r.s.downloadWent(b.path, b.read > 0, more > 0)
-		b.r.s.downloadEnds(b.r.l, b.path, more)
+		b.r.s.downloadEnds(b.r.l, b.path, b.start+b.read, more)
 	}
 	return b.inner.Close()
 }
