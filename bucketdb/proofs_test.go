@@ -288,3 +288,35 @@ func TestAPushBringsBackNoNameThatTheBucketHasPurged(t *testing.T) {
 		})
 	}
 }
+
+func TestAnEditOfAPurgedFileStaysUntilTheCommitOfThePurgeIsPushed(t *testing.T) {
+	db, store := newDB(t), newStore()
+	put(t, db, "secret", []byte("purged"))
+	put(t, db, "other", []byte("other"))
+	mustPush(t, db, store)
+	common, _ := rowsOf(t, db)
+	purger := mustClone(t, store)
+	must(t, errOf(purger.Purge(t.Context(), []string{"/secret"}, nil)))
+	must(t, errOf(Push(t.Context(), purger, store, &PushOptions{At: common.Transaction})))
+
+	for _, text := range []string{"draft", "edited"} {
+		put(t, db, "secret", []byte(text))
+		forget(t, db, 1)
+	}
+	mustPush(t, db, store)
+	clone := mustClone(t, store)
+	if string(content(t, clone, "secret")) != "edited" {
+		t.Error("the edit is lost")
+	}
+	file, errFile := clone.Tree().Resolve("secret")
+	versions, errVersions := clone.Tree().History(file.Entity)
+	must(t, errFile, errVersions)
+	if len(versions) != 1 {
+		t.Errorf("a purged version is back: %+v", versions)
+	}
+
+	mustReplay(t, purger, store)
+	if errOf(mustClone(t, store).Tree().Resolve("secret")) == nil {
+		t.Error("the file outlives the purge")
+	}
+}
