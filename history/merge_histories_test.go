@@ -142,6 +142,7 @@ type played struct {
 	random     *rand.Rand
 	db         *stardust.DB
 	lines      []*line
+	words      []string
 	earlier    map[string][]string // all contents that each path has had
 	firstPaths map[string]string   // the path at which each identity was made, where files are renamed
 	isRenamed  bool                // files are renamed, so the two may differ in their conflicts
@@ -150,7 +151,16 @@ type played struct {
 
 func (p *played) pick(among []*line) *line { return among[p.random.IntN(len(among))] }
 
-func (p *played) word() string { return fmt.Sprintf("%04x", p.random.IntN(1<<16)) }
+// word returns a new word, so that no two names or contents are equal by chance.
+func (p *played) word() string {
+	for {
+		word := fmt.Sprintf("%04x", p.random.IntN(1<<16))
+		if !slices.Contains(p.words, word) {
+			p.words = append(p.words, word)
+			return word
+		}
+	}
+}
 
 func (p *played) do(edits string) int64 {
 	p.Log(edits)
