@@ -180,6 +180,7 @@ func TestUndoFollowsSaves(t *testing.T) {
 		"a label on a file that is no save":        `put a 1; *mv a z & put a 2; patch a {"s":1} => /a: created it, changed its attributes`,
 		"a label after a save that inherited":      `put a 1 {"s":1}; put t 2; *mv t a & patch a {"s":1}; patch a {"t":1} => a=1{"s":1,"t":1} t=2`,
 		"a label after a plain rename over it":     `put a 1; put t 2; *mv t a; patch a {"t":1} => a=1 t=2{"t":1}`,
+		"a rename over it with a label of its own": `put a 1 {"s":1}; put t 2; *mv t a & patch a {"s":2}; patch a {"t":1} => a=1{"s":1} t=2{"t":1}`,
 		"a save that was undone":                   `put a 1; *patch a {"s":1}; put t 2; mv t a; undo => a=1 t=2`,
 		"a replaced file that is gone":             "put a 1; *rm a & put a 2; rm a => a=1",
 		"a label that somebody removed":            `put a 1 {"s":1}; *patch a {"s":2}; patch a {"s":null} => /a: changed its attributes, changed the attribute "s"`,

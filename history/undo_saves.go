@@ -1,6 +1,8 @@
 package history
 
 import (
+	"slices"
+
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/history/saves"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
@@ -34,11 +36,22 @@ func (u *undoPlan) pairSavedNodes() {
 func (u *undoPlan) needsUndoInPlace(old, saved *undoneNode) bool {
 	former := &old.before.Record
 	if old.after == nil {
-		isRenamedOver := saved.before != nil && (u.isWorkOnMount() || u.isRelabeled(saved.before, saved.after))
+		isRenamedOver := saved.before != nil && (u.isWorkOnMount() || u.hasInherited(saved, former))
 		return isRenamedOver && u.isRelabeled(saved.after, saved.present) && u.Successor(former.Entity, former.Entity) == saved.after.Record.Entity
 	}
 	leavesBackup := saved.before == nil && saves.IsBackupName(old.after.Record.Name, former.Name)
 	return leavesBackup && (old.present == nil || u.isRelabeled(saved.after, saved.present))
+}
+
+// hasInherited reports whether the undone commit has given a node one of the explicit attributes of the file former.
+func (u *undoPlan) hasInherited(n *undoneNode, former *stardust.Record) bool {
+	had, has := u.ExplicitAttributesOf(&n.before.Record), u.ExplicitAttributesOf(&n.after.Record)
+	for name, value := range u.ExplicitAttributesOf(former) {
+		if slices.Equal(has[name], value) && !slices.Equal(had[name], value) {
+			return true
+		}
+	}
+	return false
 }
 
 func (u *undoPlan) isRelabeled(earlier, later *stardust.Entry) bool {
