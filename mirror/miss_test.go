@@ -173,6 +173,27 @@ func TestAReaderOfADownloadKeepsItsVersionWhenAWriteOvertakes(t *testing.T) {
 	}, func(o *mirror.Options) { o.DiskTimeout, o.MaxCopyDelay = 2*time.Second, time.Second/10 })
 }
 
+func TestAReaderOfADownloadKeepsItsVersionAfterAWriteThatIsNotMirrored(t *testing.T) {
+	overSlowLink(t, func(e *env, _ *atomic.Int64) {
+		e.policy.routePuts(mirror.WriteRemote)
+		e.store("x", big(4*mib))
+		ctx, cancel := context.WithTimeout(e.Context(), time.Second)
+		defer cancel()
+		_ = e.h.Fetch("x").Wait(ctx) // the download goes on
+		result, err := e.m.Get(e.Context(), "x", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer result.Body.Close()
+		e.put("x", "new")
+		old, err := io.ReadAll(result.Body)
+		if err != nil || string(old) != big(4*mib) {
+			t.Errorf("%d bytes, %v", len(old), err)
+		}
+		e.wantRead("x", nil, "new")
+	})
+}
+
 func TestAColdReadOfWrongBytesFails(t *testing.T) {
 	overSlowLink(t, func(e *env, _ *atomic.Int64) {
 		e.store("x", big(mib))

@@ -263,12 +263,13 @@ func (d *Queue) run(f *Flight) {
 	release := func() { d.Queues.Finish(f.ticket) }
 	stop := func() {
 		target := f.activeDraft.Load()
-		if target == nil || !d.Dir.Disk.IsAsync() {
+		if target == nil || !d.Dir.Disk.IsAsync() && !target.IsRetired() {
 			cancel()
 			return
 		}
-		// A write waits only briefly for the path lock, so it could replace the object before a new GET reaches the
-		// remote. The draft's current readers therefore keep this GET. Retiring the draft keeps new readers out.
+		// A new GET could come too late: a retired draft's object may be replaced already, and with an asynchronous
+		// disk a write waits only briefly for the path lock. The draft's current readers therefore keep this GET.
+		// Retiring the draft keeps new readers out.
 		target.Retire()
 		if !target.HasReaders() {
 			cancel()
