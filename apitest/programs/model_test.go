@@ -208,6 +208,17 @@ func wantHistory(t *testing.T, after string, db *stardust.DB, since int64, want 
 	}
 }
 
+// wantCopiesReported checks that some conflict names each node that has the name of a conflict copy.
+func wantCopiesReported(t *testing.T, db *stardust.DB, conflicts []replay.Conflict) {
+	t.Helper()
+	for at := range plainOf(t, db.Tree()) {
+		namesNode := func(c replay.Conflict) bool { return c.KeptAs == at || c.OtherAt == at }
+		if strings.Contains(path.Base(at), ".conflict-") && !slices.ContainsFunc(conflicts, namesNode) {
+			t.Errorf("no conflict names %s: %+v", at, conflicts)
+		}
+	}
+}
+
 // grow commits batches, undoes some, and returns the tree of each commit.
 func grow(t *testing.T, r *rand.Rand, db *stardust.DB, now plain, commits int) (trees []plain) {
 	for len(trees) < commits {
@@ -311,7 +322,9 @@ func compareWithPlain(t *testing.T, seed uint64) {
 	}
 	wantHistory(t, "a replay", rebased, diverged, late)
 	grow(t, r, rival, early[len(early)-1], 3)
-	ok(t, errorOf(replay.Commits(ctx, db, rival, common))) // with conflicts, whose outcome has no plain tree
+	report, err = replay.Commits(ctx, db, rival, common) // with conflicts, whose outcome has no plain tree
+	ok(t, err)
+	wantCopiesReported(t, rival, report.Conflicts)
 
 	ok(t, db.SetTag(ctx, "common", common))
 	ok(t, errorOf(db.Forget(ctx, &stardust.ForgetOptions{KeepLast: 2 + r.IntN(6)})))

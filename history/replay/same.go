@@ -193,6 +193,9 @@ func (s *commitStep) awaitHeirs(isContested func(*change) bool) {
 			continue
 		}
 		heir := s.inSource.Heir(c.before, c.after, s.PathOf(s.before, c.entity), s.since, s.common)
+		if heir != 0 && c.before.Kind != stardust.KindFile && s.NodeOrNil(s.before.Get(heir)) != nil {
+			continue // a directory that was built elsewhere is in the target already, with children of its own
+		}
 		s.awaitHeir(c, heir)
 		if heir == 0 && c.after == nil && s.includesForgotten {
 			withoutHeir = append(withoutHeir, c.before)
@@ -245,6 +248,9 @@ func (s *commitStep) joinHeirs(kind stardust.RecordKind) {
 		if waiting == nil && (c.after.Digest != v.last.Digest || s.isMadeAnew(s.from, c.entity)) {
 			continue // both sides have removed the old node, so this is a new one
 		}
+		if !s.canJoin(c, waiting) {
+			continue
+		}
 		last := *v.last
 		if s.PathOf(v.lastIn, last.Parent) == s.PathOf(s.after, c.after.Parent) {
 			last.Parent = c.after.Parent
@@ -255,6 +261,19 @@ func (s *commitStep) joinHeirs(kind stardust.RecordKind) {
 		c.filled, c.lineage, c.before, c.beforeIn = v, v.lineage, &last, v.lastIn
 		s.setNodeInTarget(c, waiting)
 	}
+}
+
+// canJoin reports whether a waiting node, which may be nil, can become the counterpart of an heir. A directory that has a
+// counterpart keeps that one, since its children are there. That happens if a transaction has made the heir.
+func (s *commitStep) canJoin(heir *change, waiting *stardust.Record) bool {
+	if heir.now != nil && heir.now.Kind != stardust.KindFile {
+		return false
+	}
+	if waiting == nil {
+		return true
+	}
+	follower := s.byTarget[waiting.Entity] // a node of the target can follow only one change
+	return follower == nil || follower.heir == heir.entity
 }
 
 // setNodeInTarget makes a node of the target, which may be nil, the counterpart of a change's node.

@@ -152,6 +152,24 @@ func TestAConflictIsWhatBothHaveChangedInTheEnd(t *testing.T) {
 	}
 }
 
+func TestAReplacedNodeIsInPlaceOrReported(t *testing.T) {
+	t.Parallel()
+	const swapped, files = "put d/n/c 1; rm d/e; mv d/n d/e", "d/a=0 d/b=0 "
+	for _, c := range []struct{ ours, theirs, want, conflicts string }{
+		{swapped, "put d/e/x 2", files + "d/e~/c=1 d/e/x=2", "/d/e partly_removed, /d/e name /d/e~ /d/e"},
+		{swapped, "put d/e/c 2", files + "d/e~/c=1 d/e/c=2", "/d/e removal /d/e, /d/e name /d/e~ /d/e"},
+		{swapped, "mv d/e d/f", files + "d/e/c=1 d/f/c=0", "/d/e removal /d/f"},
+		{swapped, "rm d/e", files + "d/e/c=1", ""},
+		{"rm d/e; batch read d/b, put d/n/c 1; mv d/n d/e", "put d/e/x 2", files + "d/e~/c=1 d/e/x=2", "/d/e name /d/e~ /d/e"},
+		{"put d/n 0; rm d/n; fork s; put s/n 1; put s/a 2; publish s", "mv d/a d/n", "d/b=0 d/e/c=0 d/n=0", "/d/n merge /s /d"},
+	} {
+		db, report := replayed(t, unbranched, c.ours, c.theirs)
+		if published(db) != c.want || summary(report.Conflicts) != c.conflicts {
+			t.Errorf("%s | %s: %s, want %s; %s", c.ours, c.theirs, published(db), c.want, summary(report.Conflicts))
+		}
+	}
+}
+
 func TestAPurgeFindsAReplayedSave(t *testing.T) {
 	t.Parallel()
 	db, _ := replayed(t, unbranched, "put d/t secret; mv d/t d/a", label)
