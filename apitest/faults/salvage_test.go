@@ -484,6 +484,32 @@ func TestSalvageUsesTheLogThoughTheSecondNoteIsLost(t *testing.T) {
 	}
 }
 
+// The disk drops a write of the log's root, and damages one of the pages that only the newer root leads to.
+func TestSalvageMissesNoHoleBehindAnOlderRootOfTheLog(t *testing.T) {
+	u := newUser(t, nil)
+	name := func(i int) string { return fmt.Sprintf("tag-%03d-%s", i, strings.Repeat("x", 50)) }
+	tag := func(first, end int) []byte {
+		for i := first; i < end; i++ {
+			u.must(nil, u.SetTag(u.Context(), name(i), 0))
+		}
+		return u.atRest()
+	}
+	u.put("f", []byte("content"))
+	earlier := tag(0, 60)
+	u.open(nil)
+	file := tag(60, 240)
+	copy(rootPage(file, "log"), rootPage(earlier, "log"))
+	for page := range slices.Chunk(file, container.PageSize) {
+		if bytes.Contains(page, []byte(name(150))) {
+			clear(page)
+		}
+	}
+	_, report := u.salvageReport(file, false)
+	if report.Lossless() {
+		t.Errorf("a tag is lost, but the report is %+v", report)
+	}
+}
+
 func TestSalvageRefusesNewerTables(t *testing.T) {
 	u := newUser(t, nil)
 	conn, err := sqlite3.Open(access.Engine(u.DB).Container.DSN())

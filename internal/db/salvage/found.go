@@ -182,19 +182,30 @@ func (f *Found) walkLog(p *pages) {
 	if root == 0 {
 		return
 	}
-	seen := make(map[uint32]bool)
+	seen := reached{pages: make(map[uint32]bool), transactions: make(map[int64]bool)}
 	f.LogEnd = true
 	f.LogWhole = f.walk(p, root, seen, true)
-	if f.LogWhole && f.rowsOutrunLog() {
+	if f.LogWhole && f.rowsOutrunLog(seen.transactions) {
 		f.LogWhole, f.LogEnd = false, false
 	}
 }
 
-// rowsOutrunLog reports whether a row is of a transaction that is neither known nor forgotten. A
-// disk that lost a write leaves an older page of the log, which looks whole.
-func (f *Found) rowsOutrunLog() bool {
-	gaps := f.Gaps.AlignToTransactions(slices.Sorted(maps.Keys(f.Log)))
-	unknown := func(id int64) bool { return f.Log[id] == nil && !gaps.Has(id) }
+// reached is what a walk from the log's root has come to.
+type reached struct {
+	pages        map[uint32]bool
+	transactions map[int64]bool
+}
+
+// rowsOutrunLog reports whether a row is of a transaction that is neither reached from the log's root nor forgotten. A
+// disk that lost a write leaves an older page of the log, which looks whole. Later pages of the log may be intact, but
+// nothing says then that none is missing between them.
+func (f *Found) rowsOutrunLog(isReached map[int64]bool) bool {
+	found := slices.Sorted(maps.Keys(f.Log))
+	gaps := f.Gaps.AlignToTransactions(found)
+	unknown := func(id int64) bool { return !isReached[id] && !gaps.Has(id) }
+	if slices.ContainsFunc(found, unknown) {
+		return true
+	}
 	for _, rows := range f.Nodes {
 		if slices.ContainsFunc(rows, func(n catalog.Node) bool { return unknown(n.Revision) }) {
 			return true
@@ -235,14 +246,14 @@ func (f *Found) logRoot(p *pages, number uint32) uint32 {
 
 // walk reports whether all rows below a page are known. Last says that the page
 // leads to the end of the table.
-func (f *Found) walk(p *pages, number uint32, seen map[uint32]bool, last bool) bool {
+func (f *Found) walk(p *pages, number uint32, seen reached, last bool) bool {
 	data, ok := p.read(number)
 	page, isPage := btree.Parse(number, data, p.w.ReservedBytes())
-	if !ok || !isPage || seen[number] {
+	if !ok || !isPage || seen.pages[number] {
 		f.LogEnd = f.LogEnd && !last
 		return false
 	}
-	seen[number] = true
+	seen.pages[number] = true
 	if page.Kind == btree.TableInterior {
 		whole := true
 		children := page.Children()
@@ -255,6 +266,7 @@ func (f *Found) walk(p *pages, number uint32, seen map[uint32]bool, last bool) b
 	for cell := range page.Cells(p.read) {
 		if f.Log[cell.Row] != nil {
 			rows++
+			seen.transactions[cell.Row] = true
 		}
 	}
 	if page.Kind != btree.TableLeaf || rows != page.Len() {
