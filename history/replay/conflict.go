@@ -149,6 +149,9 @@ func (s *commitStep) recordConflicts(context.Context) error {
 		if c.made && (c.conflict != "" || s.copies[c.after.Parent]) {
 			s.copies[c.entity] = true
 		}
+		if c.made && c.isSetAside {
+			delete(s.open, c.entity) // later changes go to the new copy, and so cannot settle the conflicts of the former node
+		}
 		s.settleConflicts(c)
 		if c.conflicts() {
 			s.differs[c.entity] = true
@@ -185,6 +188,8 @@ func (s *commitStep) settleConflicts(c *change) {
 	}
 	for key, conflict := range open {
 		switch {
+		case c.after == nil && c.now != nil && conflict.kept != 0: // the removal is left out, so the copy stays
+			continue
 		case c.after == nil, c.isRejoined:
 		case key.kind == KindAttribute && !slices.Contains(c.mergedAttributes, key.attribute):
 			continue

@@ -183,7 +183,8 @@ func (s *commitStep) awaitHeirs(isContested func(*change) bool) {
 			added = append(added, c.after)
 			continue
 		}
-		leaves := c.after == nil || c.isMovedOrCreated()
+		isSwapped := c.before.Entity != c.entity // see joinSwapped
+		leaves := c.after == nil || c.isMovedOrCreated() && !isSwapped
 		if !leaves || c.isSetAside || c.leftOut != "" || c.filled != nil || s.targetPurge.Takes(c.entity, c.before.Revision) || !isContested(c) {
 			continue
 		}

@@ -162,6 +162,8 @@ func TestAReplacedNodeIsInPlaceOrReported(t *testing.T) {
 		{swapped, "rm d/e", files + "d/e/c=1", ""},
 		{"rm d/e; batch read d/b, put d/n/c 1; mv d/n d/e", "put d/e/x 2", files + "d/e~/c=1 d/e/x=2", "/d/e name /d/e~ /d/e"},
 		{"put d/n 0; rm d/n; fork s; put s/n 1; put s/a 2; publish s", "mv d/a d/n", "d/b=0 d/e/c=0 d/n=0", "/d/n merge /s /d"},
+		{"mv d/e d/n; rm d/n", "put d/n 1; put d/e/x 2", files + "d/n~/x=2 d/n=1", "/d/n name /d/n~ /d/n, /d/n partly_removed"},
+		{"mv d/a d/n; batch read d/b, put d/n 1; mv d/n d/z", "put d/n 2", "d/b=0 d/e/c=0 d/n~=0 d/n=2 d/z=1", "/d/n name /d/n~ /d/n, /d/n transaction /d/z"},
 	} {
 		db, report := replayed(t, unbranched, c.ours, c.theirs)
 		if published(db) != c.want || summary(report.Conflicts) != c.conflicts {
