@@ -163,6 +163,7 @@ func TestAReplacedNodeIsInPlaceOrReported(t *testing.T) {
 		{"rm d/e; batch read d/b, put d/n/c 1; mv d/n d/e", "put d/e/x 2", files + "d/e~/c=1 d/e/x=2", "/d/e name /d/e~ /d/e"},
 		{"put d/n 0; rm d/n; fork s; put s/n 1; put s/a 2; publish s", "mv d/a d/n", "d/b=0 d/e/c=0 d/n=0", "/d/n merge /s /d"},
 		{"mv d/e d/n; rm d/n", "put d/n 1; put d/e/x 2", files + "d/n~/x=2 d/n=1", "/d/n name /d/n~ /d/n, /d/n partly_removed"},
+		{"batch mv d/b d/t, mv d/a d/b, mv d/t d/a; undo", "put d/b 2", "d/a=0 d/b=2 d/e/c=0", ""},
 		{"mv d/a d/n; batch read d/b, put d/n 1; mv d/n d/z", "put d/n 2", "d/b=0 d/e/c=0 d/n~=0 d/n=2 d/z=1", "/d/n name /d/n~ /d/n, /d/n transaction /d/z"},
 	} {
 		db, report := replayed(t, unbranched, c.ours, c.theirs)
