@@ -346,7 +346,7 @@ func (u *undoPlan) planMove(n *undoneNode) {
 		return
 	}
 	before, after, present := &n.before.Record, &n.after.Record, &n.present.Record
-	isRenamed, isReparented := before.Name != after.Name, before.Parent != after.Parent
+	isRenamed, isReparented := before.Name != after.Name, !u.isSameDirectory(before.Parent, after.Parent)
 	hasThirdName := isRenamed && present.Name != after.Name && present.Name != before.Name
 	hasThirdParent := isReparented && !u.isInDirectoryOf(n.present, n.after) && !u.isInDirectoryOf(n.present, n.before)
 	if hasThirdName || hasThirdParent {
@@ -358,6 +358,15 @@ func (u *undoPlan) planMove(n *undoneNode) {
 	}
 	n.leavesDirectory = isReparented && present.Parent != before.Parent
 	n.moves = n.leavesDirectory || n.result.Record.Name != present.Name
+}
+
+// isSameDirectory reports whether an entity from before the undone commit and one from after it stand for one directory.
+// They differ if a swap of names has made the directory anew.
+func (u *undoPlan) isSameDirectory(before, after int64) bool {
+	if before == after || before == 0 || after == 0 {
+		return before == after
+	}
+	return u.NodeOrNil(u.after.Get(before)) == nil && u.SuccessorInSwap(before, u.revision) == after
 }
 
 // isInDirectoryOf reports whether a present node is in the directory that an earlier node was in.
