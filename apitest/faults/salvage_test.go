@@ -484,29 +484,36 @@ func TestSalvageUsesTheLogThoughTheSecondNoteIsLost(t *testing.T) {
 	}
 }
 
-// The disk drops a write of the log's root, and damages one of the pages that only the newer root leads to.
-func TestSalvageMissesNoHoleBehindAnOlderRootOfTheLog(t *testing.T) {
+// The disk drops a write of the log, and the commits that are lost with it leave no row in another table.
+func TestSalvageMissesNoHoleBehindAnOlderPageOfTheLog(t *testing.T) {
 	u := newUser(t, nil)
-	name := func(i int) string { return fmt.Sprintf("tag-%03d-%s", i, strings.Repeat("x", 50)) }
+	name := func(i int) []byte { return fmt.Appendf(nil, "tag-%03d-%s", i, strings.Repeat("x", 50)) }
 	tag := func(first, end int) []byte {
 		for i := first; i < end; i++ {
-			u.must(nil, u.SetTag(u.Context(), name(i), 0))
+			u.must(nil, u.SetTag(u.Context(), string(name(i)), 0))
 		}
 		return u.atRest()
 	}
 	u.put("f", []byte("content"))
 	earlier := tag(0, 60)
 	u.open(nil)
-	file := tag(60, 240)
-	copy(rootPage(file, "log"), rootPage(earlier, "log"))
-	for page := range slices.Chunk(file, container.PageSize) {
-		if bytes.Contains(page, []byte(name(150))) {
-			clear(page)
+	olderRoot := tag(60, 240)
+	olderLeaf := bytes.Clone(olderRoot)
+	copy(rootPage(olderRoot, "log"), rootPage(earlier, "log"))
+	for at := 0; at < len(olderRoot); at += container.PageSize {
+		end := min(at+container.PageSize, len(olderRoot))
+		if bytes.Contains(olderRoot[at:end], name(150)) {
+			clear(olderRoot[at:end])
+		}
+		if bytes.Contains(olderLeaf[at:end], name(60)) {
+			copy(olderLeaf[at:end], earlier[at:])
 		}
 	}
-	_, report := u.salvageReport(file, false)
-	if report.Lossless() {
-		t.Errorf("a tag is lost, but the report is %+v", report)
+	for damage, file := range map[string][]byte{"an older root": olderRoot, "an older leaf": olderLeaf} {
+		_, report := u.salvageReport(file, false)
+		if report.Lossless() {
+			t.Errorf("%s has lost a tag, but the report is %+v", damage, report)
+		}
 	}
 }
 

@@ -182,10 +182,10 @@ func (f *Found) walkLog(p *pages) {
 	if root == 0 {
 		return
 	}
-	seen := reached{pages: make(map[uint32]bool), transactions: make(map[int64]bool)}
+	seen := &reached{pages: make(map[uint32]bool), transactions: make(map[int64]bool)}
 	f.LogEnd = true
 	f.LogWhole = f.walk(p, root, seen, true)
-	if f.LogWhole && f.rowsOutrunLog(seen.transactions) {
+	if f.LogWhole && f.rowsOutrunLog(seen) {
 		f.LogWhole, f.LogEnd = false, false
 	}
 }
@@ -194,16 +194,18 @@ func (f *Found) walkLog(p *pages) {
 type reached struct {
 	pages        map[uint32]bool
 	transactions map[int64]bool
+	// keys are the transactions that interior pages name. An older leaf lacks the one that became its last.
+	keys []int64
 }
 
 // rowsOutrunLog reports whether a row is of a transaction that is neither reached from the log's root nor forgotten. A
 // disk that lost a write leaves an older page of the log, which looks whole. Later pages of the log may be intact, but
 // nothing says then that none is missing between them.
-func (f *Found) rowsOutrunLog(isReached map[int64]bool) bool {
+func (f *Found) rowsOutrunLog(seen *reached) bool {
 	found := slices.Sorted(maps.Keys(f.Log))
 	gaps := f.Gaps.AlignToTransactions(found)
-	unknown := func(id int64) bool { return !isReached[id] && !gaps.Has(id) }
-	if slices.ContainsFunc(found, unknown) {
+	unknown := func(id int64) bool { return !seen.transactions[id] && !gaps.Has(id) }
+	if slices.ContainsFunc(found, unknown) || slices.ContainsFunc(seen.keys, unknown) {
 		return true
 	}
 	for _, rows := range f.Nodes {
@@ -246,7 +248,7 @@ func (f *Found) logRoot(p *pages, number uint32) uint32 {
 
 // walk reports whether all rows below a page are known. Last says that the page
 // leads to the end of the table.
-func (f *Found) walk(p *pages, number uint32, seen reached, last bool) bool {
+func (f *Found) walk(p *pages, number uint32, seen *reached, last bool) bool {
 	data, ok := p.read(number)
 	page, isPage := btree.Parse(number, data, p.w.ReservedBytes())
 	if !ok || !isPage || seen.pages[number] {
@@ -255,6 +257,7 @@ func (f *Found) walk(p *pages, number uint32, seen reached, last bool) bool {
 	}
 	seen.pages[number] = true
 	if page.Kind == btree.TableInterior {
+		seen.keys = append(seen.keys, page.Keys()...)
 		whole := true
 		children := page.Children()
 		for i, child := range children {

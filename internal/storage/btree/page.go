@@ -71,6 +71,22 @@ func (p *Page) Children() []uint32 {
 	return append(children, binary.BigEndian.Uint32(p.data[p.head+8:]))
 }
 
+// Keys returns the row ids that divide the children of a table's interior page. Each was the last row of the child before
+// it when SQLite split that child. The row may have been deleted since.
+func (p *Page) Keys() (rows []int64) {
+	for i := range p.cells {
+		at, ok := p.cell(i)
+		if !ok || p.Kind != TableInterior || at+4 > p.usable {
+			continue
+		}
+		row, n := varint(p.data[at+4 : p.usable])
+		if n > 0 {
+			rows = append(rows, row)
+		}
+	}
+	return rows
+}
+
 func (p *Page) cell(i int) (int, bool) {
 	at := int(binary.BigEndian.Uint16(p.data[p.head+p.headSize()+2*i:]))
 	return at, at >= p.head+p.headSize() && at < p.usable
