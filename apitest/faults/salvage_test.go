@@ -575,6 +575,37 @@ func TestAFileWhoseLatestContentIsLostGetsItsLastWholeVersion(t *testing.T) {
 	}
 }
 
+// The commit of the second version is lost, so the commits that follow it do not say what content the file had.
+func TestAnEarlierVersionIsNamedByARevisionThatHadItsContent(t *testing.T) {
+	u, padding := newUser(t, nil), strings.Repeat("x", 50)
+	fillLog := func(prefix string) {
+		for i := range 100 {
+			u.must(nil, u.SetTag(u.Context(), fmt.Sprint(prefix, i, padding), 0))
+		}
+	}
+	first, err := u.Tree().WriteFile("f", noise.Bytes(1, 5000), nil)
+	u.must(nil, err)
+	fillLog("early")
+	second := noise.Bytes(2, 5000)
+	u.put("f", second)
+	fillLog("late")
+	u.must(u.Tree().Rename("f", "g", nil))
+	u.must(u.Tree().Rename("g", "h", nil))
+	extent, file, lost := access.Engine(u.DB).Container.ReservedRanges()[1], u.atRest(), digestOf(second)
+	nodes := bytes.Clone(rootPage(file, "node"))
+	for page := range slices.Chunk(file[extent.Offset:min(extent.End(), pagesEnd(file))], container.PageSize) {
+		isOfLog := bytes.Contains(page, []byte(padding))
+		if !isOfLog || bytes.Contains(page, lost[:]) {
+			clear(page)
+		}
+	}
+	copy(rootPage(file, "node"), nodes)
+	files, report := u.salvageReport(file, false)
+	if files["h"] != first.Digest || len(report.LostFiles) != 1 || report.LostFiles[0].Earlier != first.Revision {
+		t.Errorf("want revision %d, but the files are %v, and lost are %+v", first.Revision, files, report.LostFiles)
+	}
+}
+
 // TestSimulationOfSalvage reuses a few names over and over, forgets now and then, and loses
 // pages or their last writes. Salvage must always make a sound file, and the same tree
 // whenever it says that nothing was lost.

@@ -219,6 +219,9 @@ func (t *tree) fallBack(entity int64) int64 {
 	n.digest, n.others, n.live = n.lastWhole.digest, n.lastWhole.others, true
 	t.say(entity, n.facts(entity)...)
 	t.unresolved = append(t.unresolved, entity)
+	if !t.events.found.LogWhole && n.lastWhole.since.content <= t.events.missing {
+		return n.lastWhole.since.content // a lost transaction may have replaced the content before the later revisions
+	}
 	return n.lastWhole.revision
 }
 
