@@ -97,8 +97,16 @@ func (e *events) surely(entity int64, n *node) bool {
 	return e.found.LogWhole || e.found.LogEnd && since > e.missing || e.written[entity][n.revision]
 }
 
-// confirm reports whether the rows of the nodes are those that the log leads to.
+// confirm reports whether the log leads to a tree, and to the rows of the nodes. Older pages of both tables can agree on a
+// node that was forgotten since, and whose name another node has.
 func (e *events) confirm(nodes map[int64]*node) bool {
+	taken := make(map[slot]bool, len(nodes))
+	for _, n := range nodes {
+		if taken[n.slot] {
+			return false
+		}
+		taken[n.slot] = true
+	}
 	for entity, rows := range e.found.Nodes {
 		n := nodes[entity]
 		if n == nil || !slices.ContainsFunc(rows, func(row catalog.Node) bool {

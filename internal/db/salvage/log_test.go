@@ -23,3 +23,17 @@ func TestARemovedNodeKeepsNoAttributeOfALostTransaction(t *testing.T) {
 		t.Errorf("the removal is %+v", removal)
 	}
 }
+
+func TestTwoNodesWithOneNamePutAWholeLogInDoubt(t *testing.T) {
+	for secondName, isInDoubt := range map[string]bool{"d": true, "e": false} {
+		found := &salvage.Found{SalvagedRows: catalog.NewSalvagedRows(), LogWhole: true, LogEnd: true}
+		for _, n := range []catalog.Node{{Entity: 1, Revision: 2, Name: "d"}, {Entity: 3, Revision: 4, Name: secondName}} {
+			found.Log[n.Revision] = &catalog.Transaction{ID: n.Revision, Facts: catalog.AppendNodeChange(nil, new(catalog.Node), &n)}
+			found.Nodes[n.Entity] = []catalog.Node{n}
+		}
+		_, err := salvage.NewPlan(t.Context(), found, nil)
+		if err != nil || (found.Doubt != nil) != isInDoubt {
+			t.Errorf("with a second node %s, the doubt is %v, and the error %v", secondName, found.Doubt, err)
+		}
+	}
+}
