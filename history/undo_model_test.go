@@ -42,10 +42,15 @@ func (m model) path(id string) (at string) {
 	return ""
 }
 
+// byPath lets a directory without attributes yield to another directory at its path.
 func (m model) byPath() map[string]thing {
 	all := make(map[string]thing)
 	for id, n := range m {
-		all[m.path(id)] = thing{content: n.content, color: n.color, shape: n.shape}
+		at, state := m.path(id), thing{content: n.content, color: n.color, shape: n.shape}
+		if all[at].content == "" {
+			state = cmp.Or(state, all[at])
+		}
+		all[at] = state
 	}
 	return all
 }
