@@ -1,6 +1,7 @@
 package mirror_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -392,6 +393,31 @@ func TestADownloadThatNobodyWaitsForOutlastsAStall(t *testing.T) {
 		e.wantLocal("a/x", data)
 		if n := e.remote.count("get", "a/x"); n != 1 {
 			t.Errorf("%d GETs", n)
+		}
+	})
+}
+
+func TestALongStallLeavesTheOnlyCallOfTheRemoteToReads(t *testing.T) {
+	bubbleWith(t, sidecarLike, func(e *env) {
+		e.maxCalls = 1
+		e.reopen()
+		data := big(2 << 20)
+		e.store("a/x", data)
+		_, thaw := e.freeze(3, vfs.OpWrite)
+		e.h.Prefetch("a/x")
+		<-time.After(2 * diskTimeout)
+		ctx, cancel := context.WithTimeout(e.Context(), 10*diskTimeout)
+		defer cancel()
+		for _, err := range e.m.List(ctx, &objectstore.ListOptions{}) {
+			if err != nil {
+				t.Error(err)
+			}
+		}
+		thaw()
+		<-time.After(diskTimeout)
+		e.wantLocal("a/x", data)
+		if n := e.remote.count("get", "a/x"); n != 2 {
+			t.Errorf("%d GETs, want one before the stall and one after it", n)
 		}
 	})
 }

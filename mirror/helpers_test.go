@@ -18,6 +18,7 @@ import (
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/objectstore/limit"
 	"github.com/stardustdb/stardust/objectstore/memory"
 )
 
@@ -37,6 +38,9 @@ type env struct {
 
 	faultsMu sync.Mutex
 	faults   func(op vfs.Op, name string) error
+
+	// maxCalls limits the concurrent calls of the remote, unless it is zero.
+	maxCalls int
 }
 
 // bubble runs a test of an open mirror, whose remote scan is off.
@@ -73,7 +77,7 @@ func (e *env) build(ctx context.Context) (*mirror.Mirror, error) {
 	if e.options != nil {
 		e.options(o)
 	}
-	return mirror.Open(ctx, dir, e.remote, e.policy, o)
+	return mirror.Open(ctx, dir, limit.New(e.remote, e.maxCalls), e.policy, o)
 }
 
 func (e *env) open() {

@@ -218,6 +218,8 @@ func (t *transfer) fillGap(ctx context.Context, gap draft.Span, w *worker) error
 			return source.ErrReplaced
 		case !t.canUseRanges:
 			return &draft.StartOverError{Cause: getErr.Cause}
+		case errors.Is(err, draft.ErrHungUp):
+			continue // the remote has not failed
 		}
 		if err := t.queue.backOff(ctx, t.flight, &retries, getErr.Cause); err != nil {
 			return err
@@ -235,11 +237,19 @@ func (t *transfer) copyRange(ctx context.Context, bytes draft.Span, w *worker) (
 			return 0, err
 		}
 	}
+	var stalled time.Duration // since bytes were last received
 	err = w.feed.Copy(ctx, bytes.To, draft.CopyOptions{
 		DriverChecksCRC: w.feed.IsWholeObject() && !w.hasHelpers,
 		BeforeRead:      func() error { return t.pauseForSlowRead(ctx) },
-		RetryAfterStall: func() bool { return t.waitOutStall(ctx) },
+		RetryAfterStall: func() bool {
+			stalled += stallRetryPause
+			if stalled > maxStalledGet {
+				w.feed.HangUp()
+			}
+			return t.waitOutStall(ctx)
+		},
 		OnReceived: func(n int64) {
+			stalled = 0
 			received += n
 			t.flight.receivedBytes.Add(n)
 			t.queue.OnReceived(n)
@@ -266,6 +276,10 @@ func (t *transfer) pauseForSlowRead(ctx context.Context) error {
 
 // stallRetryPause is how long a transfer waits before it retries a write to a stalled disk.
 const stallRetryPause = 100 * time.Millisecond
+
+// maxStalledGet is how long a transfer keeps its GET open while the disk is stalled. If the remote limits its calls, reads
+// may be waiting for that GET to end.
+const maxStalledGet = 5 * time.Second
 
 // waitOutStall pauses a transfer whose disk is stalled, and reports whether the write should be retried. It returns
 // false at once if waiting would delay a caller. Without these retries, each stall would restart a large download,

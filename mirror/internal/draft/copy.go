@@ -45,6 +45,9 @@ func (f *Feed) Copy(ctx context.Context, to int64, options CopyOptions) error {
 	}
 	copied := spanCRC{Span: Span{f.offset, to}}
 	for more := true; more; more = f.offset < to {
+		if !f.get.IsOpen() && f.get.Offset < f.get.End {
+			return &GetFailedError{Cause: ErrHungUp}
+		}
 		p, err := f.receive(ctx, (*buffer)[:min(source.CopyBufferSize-f.offset%source.CopyBufferSize, to-f.offset)], to, options)
 		// The GET may have failed after its last byte, as with a checksum mismatch. A read's feed drops those final
 		// bytes. A download writes them, to detect whether the same corrupt bytes arrive again.

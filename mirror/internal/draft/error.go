@@ -6,6 +6,8 @@ var (
 	// ErrNotKept reports that the mirror's policy admits no local copy of an object, or has no capacity for the
 	// copy.
 	ErrNotKept = errors.New("the policy keeps no copy of the object")
+	// ErrHungUp reports that [Feed.HangUp] has closed a GET before its end.
+	ErrHungUp = errors.New("the GET was closed while the disk was stalled")
 	// ErrRolledBack fails a read that has already returned bytes which were later found to be possibly corrupt.
 	ErrRolledBack = errors.New("the download began again after some of its bytes were read")
 	// ErrETagMismatch is the cause of a [MismatchError] when the ETag looks like an MD5, but the downloaded bytes

@@ -73,6 +73,10 @@ func (f *Feed) End() {
 	})
 }
 
+// HangUp closes the feed's GET during a [Feed.Copy], from one of its callbacks. The copy writes what it has received. If
+// it needs more bytes, it ends with a [GetFailedError] for [ErrHungUp].
+func (f *Feed) HangUp() { f.get.Close() }
+
 // IsOpenAt reports whether the feed's GET is open, and its next byte is at the given object offset. f may be nil.
 func (f *Feed) IsOpenAt(at int64) bool { return f != nil && f.get.IsOpen() && f.get.Offset == at }
 
