@@ -14,7 +14,8 @@ package replay
 //
 //  1. A common node that the target has replaced is followed to its heir there (heirInTarget).
 //  2. If the source replaces a node that the target has touched, that node waits for its heir, and is not removed. The
-//     heir's change then counts as a change of that node (awaitHeirs, joinHeirs).
+//     heir's change then counts as a change of that node (awaitHeirs, joinHeirs). If the heir goes its own way, as one
+//     that a transaction has made, the removal is a conflict (reportVacancies).
 //  3. If the source takes back the change for which it has got a conflict copy, the copy goes (rejoin).
 //  4. If both have made one node, and the source moves its own, they are two nodes again (separate).
 //
@@ -72,6 +73,10 @@ type vacancy struct {
 	// open, differs and isInCopies are the node's entries in the replayer's maps, which the heir takes over.
 	open                map[conflictKey]*openConflict
 	differs, isInCopies bool
+	// removal is the conflict for a node that the heir does not take over, or nil if the node needs none. isReported says
+	// that removal is among the replayer's conflicts.
+	removal    *openConflict
+	isReported bool
 }
 
 func newIdentities() identities {
@@ -216,7 +221,7 @@ func (s *commitStep) awaitHeir(c *change, heir int64) {
 	v := &vacancy{lineage: c.lineage, last: c.before, lastIn: s.before}
 	v.open, v.differs, v.isInCopies = s.open[c.entity], s.differs[c.entity], s.copies[c.entity]
 	if c.now != nil {
-		v.inTarget = c.now.Entity
+		v.inTarget, v.removal = c.now.Entity, s.removalConflict(c)
 	}
 	s.newVacancies[heir] = v
 	if c.after == nil {
@@ -226,6 +231,36 @@ func (s *commitStep) awaitHeir(c *change, heir int64) {
 	// The backup that an editor has set aside is a file of its own.
 	delete(s.byTarget, v.inTarget)
 	*c = change{entity: c.entity, after: c.after, isBackup: true}
+}
+
+// removalConflict returns the conflict for a waiting node that stays. A conflict copy has a conflict already. A node
+// that the common revision lacks needs none, since the source has only taken back its own work.
+func (s *commitStep) removalConflict(c *change) *openConflict {
+	if c.isCopy || c.common == nil {
+		return nil
+	}
+	name := s.PathOf(s.before, c.before.Entity)
+	if c.partlyRemoved {
+		return &openConflict{Conflict: Conflict{Name: name, Reason: ReasonPartlyRemoved}}
+	}
+	return &openConflict{Conflict: Conflict{Name: name, Kind: KindRemoval}, other: c.now.Entity}
+}
+
+// reportVacancies reports the removal of each waiting node whose heir has come without taking that node over. An heir
+// that does so later settles the conflict.
+func (s *commitStep) reportVacancies(context.Context) error {
+	for _, c := range s.changes {
+		v := cmp.Or(s.newVacancies[c.entity], s.vacancies[c.entity])
+		switch {
+		case v == nil || v.removal == nil:
+		case c.filled != nil || c.now != nil && c.now.Entity == v.inTarget:
+			v.removal.isSettled = true
+		case !v.isReported:
+			v.isReported = true
+			s.conflicts = append(s.conflicts, v.removal)
+		}
+	}
+	return nil
 }
 
 func (s *commitStep) vacancyFor(heir int64) *vacancy {

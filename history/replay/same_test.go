@@ -160,11 +160,30 @@ func TestAReplacedNodeIsInPlaceOrReported(t *testing.T) {
 		{swapped, "put d/e/c 2", files + "d/e~/c=1 d/e/c=2", "/d/e removal /d/e, /d/e name /d/e~ /d/e"},
 		{swapped, "mv d/e d/f", files + "d/e/c=1 d/f/c=0", "/d/e removal /d/f"},
 		{swapped, "rm d/e", files + "d/e/c=1", ""},
-		{"rm d/e; batch read d/b, put d/n/c 1; mv d/n d/e", "put d/e/x 2", files + "d/e~/c=1 d/e/x=2", "/d/e name /d/e~ /d/e"},
+		{"rm d/e; batch read d/b, put d/n/c 1; mv d/n d/e", "put d/e/x 2", files + "d/e~/c=1 d/e/x=2", "/d/e partly_removed, /d/e name /d/e~ /d/e"},
 		{"put d/n 0; rm d/n; fork s; put s/n 1; put s/a 2; publish s", "mv d/a d/n", "d/b=0 d/e/c=0 d/n=0", "/d/n merge /s /d"},
 		{"mv d/e d/n; rm d/n", "put d/n 1; put d/e/x 2", files + "d/n~/x=2 d/n=1", "/d/n name /d/n~ /d/n, /d/n partly_removed"},
 		{"batch mv d/b d/t, mv d/a d/b, mv d/t d/a; undo", "put d/b 2", "d/a=0 d/b=2 d/e/c=0", ""},
 		{"mv d/a d/n; batch read d/b, put d/n 1; mv d/n d/z", "put d/n 2", "d/b=0 d/e/c=0 d/n~=0 d/n=2 d/z=1", "/d/n name /d/n~ /d/n, /d/n transaction /d/z"},
+	} {
+		db, report := replayed(t, unbranched, c.ours, c.theirs)
+		if published(db) != c.want || summary(report.Conflicts) != c.conflicts {
+			t.Errorf("%s | %s: %s, want %s; %s", c.ours, c.theirs, published(db), c.want, summary(report.Conflicts))
+		}
+	}
+}
+
+// The source removes a node that the target has changed, and later puts another node at that path.
+func TestARemovalIsReportedUnlessTheReplacementTakesOver(t *testing.T) {
+	t.Parallel()
+	const rest, labeled = " d/b=0 d/e/c=0", "d/a=0my:{k:1}"
+	for _, c := range []struct{ ours, theirs, want, conflicts string }{
+		{"rm d/e; batch read d/b, put d/n/c 1; mv d/n d/e; mv d/e d/z", "put d/e/x 2", "d/a=0 d/b=0 d/e/x=2 d/z/c=1", "/d/e partly_removed"},
+		{"rm d/a; batch read d/b, put d/a 1", label, "d/a~=1 " + labeled + rest, "/d/a removal /d/a, /d/a transaction /d/a~"},
+		{"rm d/a; fork s; put s/a 1; put s/b 1; publish s", label + "; put d/b 2", labeled + " d/b=2 d/e/c=0", "/d/b merge /s /d, /d/a removal /d/a"},
+		{"rm d/e; batch read d/b, put d/e/c 1", "put d/e/x 2", "d/a=0 d/b=0 d/e/c=1 d/e/x=2", ""},
+		{"rm d/a; batch read d/b, put d/t 1; mv d/t d/a", label, "d/a=1my:{k:1}" + rest, ""},
+		{"rm d/a; fork s; put s/a 1; publish s", label, "d/a=1my:{k:1}" + rest, ""},
 	} {
 		db, report := replayed(t, unbranched, c.ours, c.theirs)
 		if published(db) != c.want || summary(report.Conflicts) != c.conflicts {

@@ -102,7 +102,8 @@ func (r *replayer) replayTree(ctx context.Context, t *stardust.Transaction) erro
 	}
 	r.applied = t.ID
 	s.target.message = r.stepMessage(t)
-	err = s.runPhases(ctx, append(s.mergePhases(), s.moveTagsInCommit, s.markAsMerge, s.commit, s.recordIdentities, s.recordConflicts))
+	finalPhases := []phase{s.moveTagsInCommit, s.markAsMerge, s.commit, s.reportVacancies, s.recordIdentities, s.recordConflicts}
+	err = s.runPhases(ctx, append(s.mergePhases(), finalPhases...))
 	if s.target.hasRecordedMessage {
 		r.messageRecordedOf = t.ID
 	}
