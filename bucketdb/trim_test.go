@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"path/filepath"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -16,6 +18,7 @@ import (
 	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"
+	"github.com/stardustdb/stardust/objectstore/storetest"
 )
 
 // service overwrites one file, forgets, pushes and collects.
@@ -147,6 +150,39 @@ func TestAPushThatSleptThroughATrimIsNotAcknowledged(t *testing.T) {
 	if s.objects() >= before {
 		t.Error("the stray is left")
 	}
+}
+
+// A slow GC finds a batch overwritten, and begins again with that batch as its base. By then the batch is trimmed.
+func TestASlowGCFindsNoDamageInABatchThatExpiresAndIsTrimmed(t *testing.T) {
+	s := newService(t, newStore())
+	push := func(content string) {
+		put(t, s.db, "picture", []byte(content))
+		forget(t, s.db, 1)
+		mustPush(t, s.db, s.store)
+	}
+	push("for the slow GC")
+	head, err := s.log().Head(t.Context())
+	must(t, err)
+	next := batchlog.Path(head.Number + 1)
+	var overwrite sync.Once
+	var reads atomic.Int64
+	slow := storetest.Faulty(s.store, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
+		if op == objectstore.OpList && strings.HasPrefix(string(path), "probe") {
+			overwrite.Do(func() {
+				push("for the other GC")
+				must(t, errOf(GC(t.Context(), s.store, &s.gc)))
+			})
+		}
+		if op == objectstore.OpGet && path == next && reads.Add(1) == 2 {
+			s.run(3)
+		}
+		return storetest.Fault{}
+	}})
+	must(t, errOf(GC(t.Context(), slow, &s.gc)))
+	if reads.Load() < 2 {
+		t.Errorf("the slow GC read the batch %d times, and so missed the trim", reads.Load())
+	}
+	s.mustBeRestorable()
 }
 
 func TestALiveDatabaseThatSleptThroughATrimAcknowledgesNothingStale(t *testing.T) {

@@ -125,17 +125,23 @@ func (b *Bucket) AsDamage(err error) error {
 
 // RetryOnGCRace calls fn, and calls it again after a damage error, since a concurrent GC may have deleted or
 // overwritten what fn was about to read. If the same object fails twice, it is really damaged, and the error is
-// returned.
+// returned. A batch may fail once more, since one GC can overwrite it and a later GC can trim it.
 func (b *Bucket) RetryOnGCRace(fn func() error) error {
+	type failure struct {
+		object    string
+		isTrimmed bool
+	}
 	var restarts batchlog.Restarts
-	failed := make(map[string]bool)
+	failed := make(map[failure]bool)
 	for {
 		err := b.AsDamage(fn())
 		object := damage.ObjectPath(err)
-		if !errors.Is(err, damage.Err) || failed[object] || !restarts.Allow(b.HeadHint()) {
+		number, isBatch := batchlog.ParsePath(objectstore.Path(object))
+		last := failure{object, isBatch && b.Log.CachedTrim().Covers(number)}
+		if !errors.Is(err, damage.Err) || failed[last] || !restarts.Allow(b.HeadHint()) {
 			return err
 		}
-		failed[object] = true
+		failed[last] = true
 	}
 }
 
