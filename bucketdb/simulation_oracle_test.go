@@ -645,7 +645,10 @@ func (t *memoryTables) supersedes(other *memoryTables) bool {
 	for f := other.forgot; !t.forgot.follows(f); f = f.parent {
 		hasPayload := slices.ContainsFunc(f.payloads, func(p replica.Payload) bool { return listsPayload(t.payloads, p) })
 		hasChunk := slices.ContainsFunc(f.chunks, func(c replica.Chunk) bool { return slices.Contains(t.chunks, c) })
-		hasRevision := slices.ContainsFunc(t.records, func(r replica.Record) bool { return f.after.gaps.Has(r.ID) && !t.gaps.Has(r.ID) })
+		// After a push that stops at a revision, the forget may cover later commits that the others never got.
+		hasRevision := slices.ContainsFunc(t.records, func(r replica.Record) bool {
+			return r.ID <= other.at.Transaction && f.after.gaps.Has(r.ID) && !t.gaps.Has(r.ID)
+		})
 		// A later commit has the name only with a version of its own, which the purge has never seen.
 		hasName := f.purged != "" && slices.ContainsFunc(t.records, func(r replica.Record) bool {
 			return r.ID <= other.at.Transaction && bytes.Contains(r.Bytes, []byte(f.purged))
