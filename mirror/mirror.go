@@ -389,7 +389,7 @@ func (m *Mirror) newDrafts() *draft.Table {
 		StartDownload: func(path objectstore.Path) <-chan struct{} {
 			// This download has priority over background downloads. Like them it is detached, so it yields to
 			// writes.
-			f := m.downloads.Launch(path, download.Request{Detached: true})
+			f := m.downloads.Launch(path, download.Request{Detached: true, FinishesRead: true})
 			if f == nil {
 				return nil
 			}

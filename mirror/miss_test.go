@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"strings"
 	"sync"
@@ -142,6 +143,66 @@ func TestAWriteWaitsForNoDownloadAndItsReaderKeepsItsVersion(t *testing.T) {
 		}
 		e.wantLocal("x", "new")
 	})
+}
+
+// The download follows the read's GET, so that GET completes the copy while the eviction waits.
+func TestAnEarlierReadCancelsNoEviction(t *testing.T) {
+	overSlowLink(t, func(e *env, _ *atomic.Int64) {
+		e.store("x", big(4*mib))
+		result, err := e.m.Get(e.Context(), "x", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer result.Body.Close()
+		fetch := e.h.Fetch("x")
+		e.sleep(time.Second)
+		e.h.Evict("x")
+		got, err := io.ReadAll(result.Body)
+		if err != nil || string(got) != big(4*mib) {
+			t.Errorf("%d bytes, %v", len(got), err)
+		}
+		err = fetch.Wait(e.Context())
+		if err != nil {
+			t.Error(err)
+		}
+		e.sleep(time.Minute)
+		if e.h.Contains("x") || len(e.files()) > 0 {
+			t.Errorf("the evicted object has the files %q", e.files())
+		}
+	})
+}
+
+// The whole read takes wrong bytes that a ranged read has left in the temporary file.
+func TestAReadOfAnObjectThatIsBeingEvictedIsVerified(t *testing.T) {
+	overSlowLink(t, func(e *env, _ *atomic.Int64) {
+		e.store("x", big(8*mib))
+		open := e.gateOn("get", "other")
+		defer open(nil)
+		e.h.Fetch("other") // takes the only slot, so the download of x and its eviction wait
+		e.sleep(time.Second)
+		e.h.Fetch("x")
+		e.h.Evict("x")
+		e.remote.body = func(c call, result *objectstore.GetResult) {
+			if c.options.Range != nil {
+				result.Body = io.NopCloser(strings.NewReader(strings.Repeat("?", int(result.End-result.Start))))
+				return
+			}
+			result.CRC = &objectstore.CRC{Algorithm: "CRC32", Sum: uint64(crc32.ChecksumIEEE([]byte(big(8 * mib))))}
+		}
+		whole, err := e.m.Get(e.Context(), "x", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer whole.Body.Close()
+		_, err = e.read("x", &objectstore.GetOptions{Range: objectstore.Bounded(5*mib, 7*mib)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		got, err := io.ReadAll(whole.Body)
+		if err == nil && string(got) != big(8*mib) {
+			t.Error("the read ended well, with wrong bytes")
+		}
+	}, func(o *mirror.Options) { o.DownloadConcurrency = 1 })
 }
 
 func TestAReaderOfADownloadKeepsItsVersionWhenAWriteOvertakes(t *testing.T) {

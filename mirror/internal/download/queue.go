@@ -99,10 +99,13 @@ type Request struct {
 	Prefetch   bool    // no caller receives the error, so a failure is logged
 	Detached   bool    // continue without waiters, until another operation waits for the path
 	Watcher    Watcher // may be nil
+	// FinishesRead says that the download only installs what a read has received. It cancels no eviction, which may
+	// have been requested after that read.
+	FinishesRead bool
 }
 
 // Launch requests a download of path, and returns the new or joined flight. It returns nil if there is nothing to
-// do: the path has a local copy and no queued operation.
+// do: the path has a local copy and no queued operation, or the request finishes a read of a path that is being evicted.
 func (d *Queue) Launch(path objectstore.Path, how Request) *Flight {
 	needless := func() bool { return !how.Force && d.Dir.Contains(path) }
 	// Fast path that allocates no Flight. Each change of a SlateDB manifest fetches all its SSTs, perhaps ten
@@ -125,7 +128,7 @@ func (d *Queue) Launch(path objectstore.Path, how Request) *Flight {
 	f.size.Store(-1)
 	f.cancelTicket = func() { d.Queues.Cancel(f.ticket) }
 	f.ticket = &order.Ticket{
-		Path: path, Kind: order.Download, Work: f,
+		Path: path, Kind: order.Download, Work: f, YieldsToEvictions: how.FinishesRead,
 		OnReady:    func() { d.push(f) },
 		OnCanceled: func() { f.end(nil, context.Canceled, func() {}) },
 	}

@@ -205,7 +205,11 @@ func (f *Feed) finishDraft(ctx context.Context) {
 		}
 	}
 	done := d.table.StartDownload(d.path)
-	if done != nil && !verified {
+	switch {
+	case verified:
+	case done != nil:
 		<-done // keep the feed running, so that readers wait for the verification
+	default:
+		_ = d.CheckCRC() // in place of the download; a mismatch fails the draft, and so its readers
 	}
 }

@@ -63,7 +63,7 @@ type Config struct {
 	Stage          func(ctx context.Context, path objectstore.Path, size int64) (*local.StagedCopy, error)
 	NewReservation func(objectstore.Path) Reservation
 	// StartDownload starts a download that verifies and installs a complete draft. It returns a channel that is
-	// closed when the download ends, or nil if the path already has a local copy.
+	// closed when the download ends, or nil if the path already has a local copy or is being evicted.
 	StartDownload func(objectstore.Path) <-chan struct{}
 	// WrapReadError converts a Reader's error to the form that the mirror returns to its callers.
 	WrapReadError func(objectstore.Path, error) error

@@ -5,7 +5,7 @@
 //   - Operations on one path run one after another, in the order in which they were queued. Operations on different
 //     paths do not wait for each other.
 //   - A download or write cancels the evictions of its path that have not begun, whether those wait for another
-//     operation or for a worker.
+//     operation or for a worker. A download that only finishes an earlier read gives way to those evictions instead.
 //   - A download that would be queued directly behind another download joins that download instead.
 //   - A detached download with no waiting caller stops when another kind of operation is queued behind it.
 //   - Reads of local copies are not queued.
@@ -50,6 +50,8 @@ type Ticket struct {
 	// CanMerge allows the queue to drop this ticket as a duplicate if the ticket directly ahead also has CanMerge
 	// and has not begun.
 	CanMerge bool
+	// YieldsToEvictions keeps a download out of a queue that has an eviction, so that the eviction is not canceled.
+	YieldsToEvictions bool
 
 	state ticketState // guarded by PathQueues.mu
 }
@@ -102,12 +104,17 @@ func (o *PathQueues) Enqueue(tickets ...*Ticket) {
 	callAll(callbacks)
 }
 
-// EnqueueOrJoin queues the download ticket t, with two exceptions. If the last ticket in the queue is a download
+// EnqueueOrJoin queues the download ticket t, with three exceptions. If the last ticket in the queue is a download
 // and join accepts it, the caller shares that download. If the queue is empty and needless returns true, nothing is
-// queued. The result is the work to wait for: t.Work, the joined download, or nil. join and needless run with o.mu
-// held.
+// queued. Nor is a ticket that yields to an eviction. The result is the work to wait for: t.Work, the joined
+// download, or nil. join and needless run with o.mu held.
 func (o *PathQueues) EnqueueOrJoin(t *Ticket, join func(Work) bool, needless func() bool) Work {
+	isEviction := func(other *Ticket) bool { return other.Kind == Evict }
 	o.mu.Lock()
+	if t.YieldsToEvictions && slices.ContainsFunc(o.queues[t.Path], isEviction) {
+		o.mu.Unlock()
+		return nil
+	}
 	callbacks := o.cancelEvictions(t.Path, nil)
 	queue := o.queues[t.Path]
 	work := t.Work
