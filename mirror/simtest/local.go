@@ -75,6 +75,9 @@ func (s *simulation) isQuiet(l *life, op vfs.Op, base string) bool {
 			s.published = base
 			return true
 		}
+		if l.built && strings.Contains(base, ".obj.meta.") { // a replacement that is revoked removes its temporary file
+			return true
+		}
 		if s.published != "" && s.clearsAfterPublish(base) {
 			return true
 		}
