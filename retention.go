@@ -409,7 +409,8 @@ type Series struct {
 	Idle bool `json:"idle,omitempty"`
 	// Deleted is the path of one deleted file that the newest run still contains. It is set only in a
 	// [ForgetReport], and only if that run is kept solely because it belongs to a series. The file is either in the
-	// series' destination, or kept by nothing else.
+	// series' destination, or kept by nothing else. Deleted is empty for a job that is not idle and takes turns with
+	// others in its destination, because those jobs remove each other's files.
 	Deleted string `json:"deleted,omitempty"`
 }
 

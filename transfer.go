@@ -190,8 +190,9 @@ const (
 	// since this host last deleted files there.
 	CodeSharedDirectory = status.CodeSharedDirectory
 	// CodeOtherSource: the directory last came from another local directory, and the import removes most of those files.
-	// An import with [ImportOptions.Series] is exempt. This guard only warns if the two share a file's path, or if their own
-	// paths differ only in digits.
+	// An import with [ImportOptions.Series] is exempt. The two directories may be meant to replace each other, so
+	// [AllGuards] leaves this guard out. Even if [Guards.Refuse] names it, it only warns if the two share a file's
+	// path, or if their own paths differ only in digits.
 	CodeOtherSource = status.CodeOtherSource
 	// CodeUnfinishedRun: an export reads a directory whose last import was interrupted. If this guard refuses, the
 	// files are still written, but nothing is removed.

@@ -436,6 +436,31 @@ func TestAGuardWarnsUnlessItIsToldToRefuse(t *testing.T) {
 	}
 }
 
+func TestOtherSourceRefusesOnlyAProgramThatNamesIt(t *testing.T) {
+	named := []string{stardust.CodeOtherSource}
+	for _, c := range []struct {
+		first, second string
+		refuse        []string
+		isRefused     bool
+	}{
+		{"documents", "pictures", stardust.AllGuards(), false},
+		{"documents", "pictures", named, true},
+		{"dump-9", "dump-10", named, false},
+	} {
+		g := newGuarded(t)
+		var err error
+		for _, name := range []string{c.first, c.second} {
+			local := filepath.Join(g.local, name)
+			g.check(errors.Join(err, os.CopyFS(local, fstest.MapFS{name: {}})))
+			options := &stardust.ImportOptions{Delete: true, Guards: stardust.Guards{Refuse: c.refuse, Warning: func(error) {}}}
+			_, err = g.db.Tree().ImportSources(g.Context(), []stardust.ImportSource{{Local: local, Path: "/"}}, options)
+		}
+		if (err != nil) != c.isRefused {
+			t.Errorf("%s after %s, refusing %v: %v", c.second, c.first, c.refuse, err)
+		}
+	}
+}
+
 func TestAnExportRemovesNothingFromItsOwnBucket(t *testing.T) {
 	g := newGuarded(t)
 	g.check(bucketdb.RecordPush(g.db, fileurl.Of(g.local, "").String()))

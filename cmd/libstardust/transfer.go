@@ -14,7 +14,6 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/ignore"
-	"github.com/stardustdb/stardust/internal/transfer"
 )
 
 // transferReport is the JSON form of a [stardust.TransferReport].
@@ -215,7 +214,7 @@ func newTransferOptions(handle C.stardust_document, export bool) (*transferOptio
 			strict, ok = value.Bool()
 			options.guards.Refuse = nil
 			if strict {
-				options.guards.Refuse = transfer.GuardCodes()
+				options.guards.Refuse = stardust.AllGuards()
 			}
 		default:
 			return unknownOption(name)

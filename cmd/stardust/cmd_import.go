@@ -60,6 +60,8 @@ With --into PATH, every argument after FILE is a source. Each is stored at its o
 below PATH, so /etc becomes PATH/etc. If one source is missing, the others are still
 imported. On Windows a source is stored without its drive letter. If another drive has
 that path already, it goes into a directory that is named for its drive.
+Import a snapshot whose path changes with a fixed PATH and without --into, so that it
+replaces the previous snapshot.
 
 Content is stored only once. Files with unchanged content keep their revision;
 others get a new version. Files whose size, times and inode match an earlier import
@@ -138,7 +140,7 @@ func (im *importFlags) addSelectionFlags(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&im.skipCaches, "exclude-caches", false, "skip the contents of directories that have a CACHEDIR.TAG")
 	cmd.Flags().BoolVarP(&im.oneDevice, "one-file-system", "x", false, "stay on DIR's file system")
 	addAllowEmptyFlag(cmd, &im.allowEmpty, "DIR")
-	cmd.Flags().BoolVar(&im.strict, "strict", false, "with --delete, refuse instead of warning if PATH has the files of another host or of another DIR")
+	cmd.Flags().BoolVar(&im.strict, "strict", false, "with --delete, refuse instead of warning if PATH has the files of another host")
 	addPreserveFlag(cmd, &im.preserve, "keep")
 }
 
@@ -331,7 +333,7 @@ func (im *importFlags) guards(e *env, file string) stardust.Guards {
 	}
 	switch {
 	case im.strict:
-		g.Refuse = transfer.GuardCodes()
+		g.Refuse = stardust.AllGuards()
 	case e.UsesBucket(file):
 		g.Refuse = append(g.Refuse, stardust.CodeOtherHost)
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -248,42 +249,70 @@ func describeSeries(e *env, s *stardust.Series) string {
 
 const maxDeletedNotices = 3
 
-// noticeSeries prints a notice for each series that still keeps files which the user may believe to
-// be gone.
+// noticeSeries prints notices about the series that keep more than the user may expect.
 func (f *forgetCommand) noticeSeries(e *env, all []stardust.Series) {
-	var keepers, idle []string
+	newestAt := make(map[string]stardust.Series) // by destination
 	notices := 0
-	idleRevisions := make(map[int64]bool)
 	for _, s := range all {
-		if s.Idle {
-			idle = append(idle, s.ID)
-			idleRevisions[s.Newest] = true
+		if s.Newest > newestAt[s.Destination].Newest {
+			newestAt[s.Destination] = s
 		}
-		if s.Deleted == "" {
-			continue
-		}
-		// Do not advise ending a job that may be healthy, only because it keeps another job's file.
-		if s.Idle || treepath.Within(s.Deleted, s.Destination) {
-			keepers = append(keepers, s.ID)
-		}
-		if notices < maxDeletedNotices {
+		if s.Deleted != "" && notices < maxDeletedNotices {
 			notices++
 			f.noticeDeleted(e, &s)
 		}
 	}
-	if keepers != nil {
-		e.Notice("%s deleted files; if a job has stopped for good, end its series and forget again: %s",
-			ui.Plural(int64(len(keepers)), "series keeps", "series keep"), f.commandLineWith("--end-series", keepers...))
+	f.noticeIdle(e, all, newestAt)
+	noticeRotatingSources(e, all, newestAt)
+}
+
+// noticeIdle offers to end the idle series that keep deleted files or have piled up, and explains such a pile.
+func (f *forgetCommand) noticeIdle(e *env, all []stardust.Series, newestAt map[string]stardust.Series) {
+	idle := slices.DeleteFunc(slices.Clone(all), func(s stardust.Series) bool { return !s.Idle })
+	revisions := make(map[int64]bool)
+	for _, s := range idle {
+		revisions[s.Newest] = true
 	}
-	if len(idleRevisions) < retain.IdlePile {
-		return
+	isPile, hostChanges := len(revisions) >= retain.IdlePile, false
+	var stopped []string
+	for _, s := range idle {
+		// A job with one recent run may be healthy, and ending its series would expire its only backup.
+		hasRested := e.Now().Sub(s.NewestTime) > retain.IdleTime
+		isSuperseded := isPile && newestAt[s.Destination].Host != s.Host
+		hostChanges = hostChanges || isSuperseded
+		if isSuperseded || hasRested && (isPile || s.Deleted != "") {
+			stopped = append(stopped, s.ID)
+		}
 	}
-	if !slices.Equal(idle, keepers) {
-		e.Notice("%d series look idle, and keep their last runs; end those whose jobs have stopped for good, and forget again: %s",
-			len(idle), f.commandLineWith("--end-series", idle...))
+	if stopped != nil {
+		e.Notice("%s idle; a series keeps its last runs, so end those whose jobs have stopped for good, and forget again: %s",
+			ui.Plural(int64(len(stopped)), "series looks", "series look"), f.commandLineWith("--end-series", stopped...))
+		e.Notice(unchangedJobs)
 	}
-	e.Notice(unchangedJobs)
-	e.Notice("a job whose host or destination changes begins a series each time, unless it is run with --series NAME")
+	switch {
+	case hostChanges:
+		e.Notice("a job whose host name changes begins a series each time, unless it is run with --series NAME")
+	case isPile:
+		e.Notice("%d series get no new runs, so their files never expire; if they are snapshots with a new path each time, "+
+			"import them to one PATH, without --into: stardust import %s SNAPSHOT /home --delete", len(idle), ui.ShellWord(f.file))
+	}
+}
+
+// noticeRotatingSources names the destinations in which several sources each keep their own runs. It is silent once the
+// job has a name.
+func noticeRotatingSources(e *env, all []stardust.Series, newestAt map[string]stardust.Series) {
+	sources := make(map[string]int) // by destination
+	for _, s := range all {
+		if s.Source != "" && !s.Idle && newestAt[s.Destination].Name == "" {
+			sources[s.Destination]++
+		}
+	}
+	for _, path := range slices.Sorted(maps.Keys(sources)) {
+		if sources[path] > 1 {
+			e.Notice("%d folders take turns in %s, and each keeps its own backups; if they are one job, such as a snapshot for each weekday, "+
+				"import them with --series NAME to keep fewer", sources[path], ui.Quote(path))
+		}
+	}
 }
 
 func (f *forgetCommand) noticeDeleted(e *env, s *stardust.Series) {

@@ -359,6 +359,8 @@ func TestASeriesLastsUntilItsOwnerEndsIt(t *testing.T) {
 			}
 			w.s3(w.accounts[1], http.MethodDelete, "/inbox/dump", "")
 			w.crowd(5)
+			w.offersNoEnd(w.says(0, w.forgetWith("--keep-last", "4"), "the last put"))
+			w.pass(30 * aDay)
 			w.says(0, w.forgetWith("--keep-last", "4"), "the last put", "--end-series")
 			w.keeps("/inbox/dump", "0", "1", "2", "3")
 			w.says(0, w.forgetWith("--end-series", "/inbox/dump", "--keep-last", "4", "-n"), "Would end", "Would forget 4")
@@ -423,10 +425,7 @@ func TestASeriesLastsUntilItsOwnerEndsIt(t *testing.T) {
 			w.putText("/note", "0")
 			w.putText("/note", "1")
 			w.importText("/home", "small")
-			said := w.says(0, w.forgetWith("--keep-last", "1"), "/home/large was deleted, but the last put", "the whole tree")
-			if strings.Contains(said, "--end-series") {
-				w.Errorf("forget offers to end a job that is not idle: %s", said)
-			}
+			w.offersNoEnd(w.says(0, w.forgetWith("--keep-last", "1"), "/home/large was deleted, but the last put", "the whole tree"))
 		},
 		"a series is shown with no rule that does not hold": func(w *world) {
 			w.importText("/old", "0", "--series", "job")

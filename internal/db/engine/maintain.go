@@ -262,7 +262,7 @@ func (m *Maintenance) warnOfSeries(ctx context.Context, choice *RetentionChoice)
 	if ids != nil && !slices.Equal(ids, last.warnedSeriesIDs) {
 		deleted = slices.DeleteFunc(deleted, func(path string) bool { return path == "" })
 		m.log.Warn("the retention policy keeps the last run of each series, with files that were deleted or replaced since; "+
-			"end the series of jobs that have stopped (forget --end-series), and name the series of a job whose host or destination changes",
+			"end the series of jobs that have stopped (forget --end-series), name the series of a job whose host changes, and give snapshots one destination",
 			"count", len(ids), "series", joinFirstThree(ids), "deleted", joinFirstThree(deleted))
 		pause = maintainWarningInterval
 	}

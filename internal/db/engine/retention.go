@@ -86,12 +86,6 @@ func (e *Engine) chooseRetainedRevisions(v *catalog.View, o *ForgetOptions) (*Re
 	if err != nil {
 		return nil, err
 	}
-	var errFiles error
-	history.KeepsFiles = func(path string, had, has int64) bool {
-		keeps, err := keepsFiles(v.At(had), v.At(has), path)
-		errFiles = cmp.Or(errFiles, err)
-		return keeps
-	}
 	decision, err := retain.Decide(history, retain.Request{
 		Rules: rules, Now: now, Zone: o.Zone, Unattended: o.isBackground, Grace: o.GracePeriod,
 		Pins: append(pins, o.extraPins...), NeededForUndo: formerBases, Drop: o.Revisions, End: o.SeriesToEnd,
@@ -105,7 +99,7 @@ func (e *Engine) chooseRetainedRevisions(v *catalog.View, o *ForgetOptions) (*Re
 	if err != nil {
 		return nil, tree.Refuse(tree.Invalid, "%v", err)
 	}
-	return &RetentionChoice{decision, history.Commits, rules, detached, skim, completeUpTo}, errFiles
+	return &RetentionChoice{decision, history.Commits, rules, detached, skim, completeUpTo}, nil
 }
 
 // A background pass must not pay for reading the revisions in the retention window, which are all retained. So it
@@ -293,12 +287,18 @@ func (c *RetentionChoice) updateRunInfos(v *catalog.View, annotations map[catalo
 func (c *RetentionChoice) findDeletedPathPerSeries(v *catalog.View, also *catalog.ExtraRemovals) ([]string, error) {
 	series := c.Series
 	deleted := make([]string, len(series))
+	newestAt := make(map[string]int64) // by destination
+	for _, s := range series {
+		newestAt[s.Destination()] = max(newestAt[s.Destination()], s.Newest)
+	}
 	var waiting []int
 	oldest := catalog.LatestRevision
-	for i := range series {
-		if series[i].Alone {
+	for i, s := range series {
+		// Jobs that take turns in one destination remove each other's files, which nobody has deleted.
+		awaitsTurn := !s.Put && !s.Idle && s.Newest < newestAt[s.Destination()]
+		if s.Alone && !awaitsTurn {
 			waiting = append(waiting, i)
-			oldest = min(oldest, series[i].Newest)
+			oldest = min(oldest, s.Newest)
 		}
 	}
 	if waiting == nil {

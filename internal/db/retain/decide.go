@@ -17,9 +17,6 @@ type History struct {
 	PutBefore []Key
 	// Skimmed says that Commits lacks some of the window, which have no run.
 	Skimmed bool
-	// KeepsFiles reports whether a directory has at the revision has most paths of the files that it has at had.
-	// Nil stands for never.
-	KeepsFiles func(path string, had, has int64) bool
 }
 
 // Commit is a readable revision.

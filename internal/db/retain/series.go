@@ -28,7 +28,7 @@ type Series struct {
 	NewestTime time.Time
 	// Alone says that the rules keep that revision only for a series.
 	Alone bool
-	// Idle says that besides, the job has only one run, or none for idleTime.
+	// Idle says that besides, the job has only one run, or none for IdleTime.
 	Idle bool
 }
 
@@ -37,7 +37,8 @@ func (s *Series) Covers(path string) bool {
 	return slices.ContainsFunc(s.Paths, func(top string) bool { return isAtOrBeneath(path, top) })
 }
 
-const idleTime = 35 * 24 * time.Hour // longer than a monthly job rests
+// IdleTime is how long a job must have made no run before it counts as idle. A monthly job rests for less.
+const IdleTime = 35 * 24 * time.Hour
 
 // runsByJob has the runs of jobs, in the order of their commits.
 type runsByJob map[job][]entry
@@ -86,13 +87,12 @@ func shareHostless(jobs runsByJob) {
 	}
 }
 
-// findSeries returns the jobs that are series: all but the lone puts, and the sources that have never returned or
-// are like another.
+// findSeries returns the jobs that are series: all but the lone puts, and the sources that have never returned.
 func (d *decider) findSeries(jobs runsByJob) runsByJob {
 	series := make(runsByJob)
 	for j, runs := range jobs {
 		switch {
-		case j.kind == importsOfSource && (!d.hasReturned(j, jobs) || d.isLikeOtherSource(j, jobs)):
+		case j.kind == importsOfSource && !d.hasReturned(j, jobs):
 		case !j.puts():
 			series[j] = runs
 		case len(runs) > 1 || d.hasPutBefore(j):
@@ -171,7 +171,8 @@ func (d *decider) describeOne(j job, runs []entry) Series {
 		s.Put = len(commit.Run.Files) > 0
 	}
 	s.Policy = d.Rules.policyOf(d.Rules.scopesOf(s.Paths)[0])
-	s.Idle = s.Alone && (s.Runs == 1 || d.Now.Sub(s.NewestTime) > idleTime)
+	ranOnce := s.Runs == 1 && j.kind != importsOfSource // a source is a series only after it has returned
+	s.Idle = s.Alone && (ranOnce || d.Now.Sub(s.NewestTime) > IdleTime)
 	for _, run := range runs {
 		if d.stays(run.index) {
 			s.Kept = append(s.Kept, d.Commits[run.index].ID)

@@ -8,7 +8,7 @@ import (
 // Two folders that are imported in turn into one directory replace each other. In one series, the later
 // import of each day would push the other folder out. So a source that returns, after another source
 // has had its destination, is a job of its own. A snapshot with a new path each night never returns.
-// A folder for each weekday returns, but has the same files as the others, and so is no job of its own.
+// The files play no part in this: two web sites can look as alike as two snapshots of one folder do.
 //
 // As with puts, each decision hands the next one the keys of the sources whose runs it has forgotten.
 
@@ -37,21 +37,6 @@ func (d *decider) hasReturned(j job, jobs runsByJob) bool {
 	first, _ := slices.BinarySearchFunc(all, own[0], byCommit)
 	last, _ := slices.BinarySearchFunc(all, own[len(own)-1], byCommit)
 	return d.putBefore[j.key()] || last-first >= len(own)
-}
-
-// isLikeOtherSource reports whether the import after a source's last one has most of that source's files. If there is no
-// later import, the last one of another source counts.
-func (d *decider) isLikeOtherSource(j job, jobs runsByJob) bool {
-	own, all := jobs[j], jobs[j.ofAllSources()]
-	last := own[len(own)-1]
-	i, _ := slices.BinarySearchFunc(all, last, byCommit)
-	for _, other := range slices.Backward(all[:min(i+2, len(all))]) {
-		run := d.Commits[other.index].Run
-		if run.Source != j.source {
-			return d.KeepsFiles != nil && d.KeepsFiles(j.path, d.Commits[last.index].ID, d.Commits[other.index].ID)
-		}
-	}
-	return false
 }
 
 func byCommit(a, b entry) int { return cmp.Compare(a.index, b.index) }
