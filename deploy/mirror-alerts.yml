@@ -10,9 +10,9 @@ groups:
         expr: stardust_sidecar_degraded == 1
         for: 5m
         annotations: {summary: "An object or a manifest cannot be mirrored; /readyz says why"}
-      # Leave this one out under --policy lru, where misses are normal.
+      # Misses are normal under --limit, so only the reads that a failing disk sends to the bucket count there.
       - alert: MirrorReadsNotLocal
-        expr: increase(stardust_mirror_read_throughs_total[15m]) + increase(stardust_sidecar_reads_not_local_total[15m]) > 0
+        expr: (increase(stardust_mirror_read_throughs_total[15m]) > 0 unless stardust_sidecar_limited == 1) or increase(stardust_sidecar_reads_not_local_total[15m]) > 0
         for: 30m
         annotations: {summary: "Reads go to the bucket"}
       - alert: MirrorOtherDatabase

@@ -3,6 +3,7 @@ package slatedb
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -39,6 +40,10 @@ const (
 	// maxSSTSection bounds the offsets and lengths that a manifest is believed, so that their sums cannot overflow.
 	maxSSTSection = 1 << 40
 )
+
+// ErrNoRoom says that some SSTs of a database do not fit under Selection.Limit, and are read from the store. It is no
+// failure, since the limit is meant to have that effect.
+var ErrNoRoom = errors.New("no room")
 
 type cacheOwner = eviction.Owner
 
@@ -236,7 +241,7 @@ func (m *MultiPolicy) roomErr(d *database) error {
 	if !d.isLimited || !slices.ContainsFunc(slices.Collect(maps.Keys(*d.needs.Load())), m.lacksRoom) {
 		return nil
 	}
-	return fmt.Errorf("no room: the active databases do not fit the limit of %s, so this one reads SSTs from the bucket", humanize.IBytes(uint64(m.selection.Limit)))
+	return fmt.Errorf("%w: the active databases do not fit the limit of %s, so this one reads SSTs from the bucket", ErrNoRoom, humanize.IBytes(uint64(m.selection.Limit)))
 }
 
 // Admit implements mirror.Admitter. It refuses an SST that has no room under Selection.Limit.

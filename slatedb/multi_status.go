@@ -78,8 +78,8 @@ func (m *MultiPolicy) HasManifest() bool {
 // OtherRoots counts the calls for manifests and compactions objects of databases that are not selected.
 func (m *MultiPolicy) OtherRoots() int64 { return m.otherRoots.Load() }
 
-// Err returns the [Policy.Err] of the first database that has one, with its root. If none has, it names the first
-// database that lacks room under Selection.Limit, or is nil.
+// Err returns the [Policy.Err] of the first database that has one, with its root. If none has, it is an
+// [ErrNoRoom] that names the first database that lacks room under Selection.Limit, or nil.
 func (m *MultiPolicy) Err() error {
 	all := m.all()
 	return cmp.Or(firstErr(all, func(d *database) error { return d.policy.Err() }), firstErr(all, m.roomErr))

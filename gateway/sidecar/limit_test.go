@@ -138,7 +138,7 @@ func TestEqualDatabasesDoNotDisplaceEachOther(t *testing.T) {
 			pass(time.Minute)
 		}
 		s.wantWarm(a, b)
-		s.wantState(0, http.StatusOK, "degraded", `"tenants/c": no room`)
+		s.wantState(0, http.StatusOK, "warm", `notice: database "tenants/c": no room`)
 		if calls.Load() != 20 || !strings.Contains(s.call(http.MethodGet, "/status", nil, nil).body, `<td class="bad">no room`) {
 			s.Errorf("20 reads made %d calls; the status is %+v", calls.Load(), s.Status().Databases)
 		}
@@ -169,7 +169,7 @@ func TestABusyDatabaseTakesTheRoomOfAQuietOne(t *testing.T) {
 		s.readOften(quiet, 1)
 		s.readOften(busy, 15)
 		s.wantWarm(steady, busy)
-		s.wantState(0, http.StatusOK, "degraded", `"tenants/quiet": no room`)
+		s.wantState(0, http.StatusOK, "warm", `notice: database "tenants/quiet": no room`)
 	})
 }
 

@@ -23,7 +23,8 @@ type metrics struct {
 	unconfirmed    prometheus.Counter
 }
 
-func newMetrics(s *Sidecar) (*metrics, error) {
+// newMetrics returns the metrics of a sidecar. isLimited says that its policy keeps only what fits a limit.
+func newMetrics(s *Sidecar, isLimited bool) (*metrics, error) {
 	m := &metrics{
 		registry: prometheus.NewRegistry(),
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
@@ -59,6 +60,7 @@ func newMetrics(s *Sidecar) (*metrics, error) {
 	degraded := boolGauge("stardust_sidecar_degraded", "1 while something that the policy keeps cannot be made local; /readyz says why.", func() bool {
 		return s.health().state == degraded
 	})
+	limited := boolGauge("stardust_sidecar_limited", "1 if the copies have a limit, so that reads from the bucket are normal.", func() bool { return isLimited })
 	others := prometheus.NewCounterFunc(prometheus.CounterOpts{
 		Name: "stardust_sidecar_other_roots_total", Help: "Calls for the manifests of other databases, which pass unmirrored.",
 	}, func() float64 {
@@ -69,7 +71,7 @@ func newMetrics(s *Sidecar) (*metrics, error) {
 	})
 	for _, c := range []prometheus.Collector{
 		m.requests, m.seconds, m.sent, m.received, m.fallbackReads, m.fallbackWrites, m.forwardedReads, m.unconfirmed,
-		ready, degraded, others,
+		ready, degraded, limited, others,
 		mirrormetrics.NewCollector(s.mirror), s.calls,
 		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 	} {

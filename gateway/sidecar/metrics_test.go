@@ -15,9 +15,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/oklog/ulid/v2"
+
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/slatedb"
 )
 
 // alertCase is a fault, and the alerts that it must raise.
@@ -44,8 +47,28 @@ func alertCases() map[string]alertCase {
 		}
 		getSST(s)
 	}
+	var tenants []*tenant
+	overLimit := func(s *scene) {
+		s.given.Database, s.given.Databases = &slatedb.PolicyOptions{}, &slatedb.Selection{Roots: []string{"tenants/*"}, Limit: 3 * sstSize}
+		tenants = []*tenant{s.newTenant("a", 2), s.newTenant("b", 2), s.newTenant("c", 4)}
+	}
+	useTenants := func(s *scene) {
+		s.visit(tenants...)
+		output := slatedb.SSTPath(tenants[2].root, ulid.Make())
+		s.put(string(output), make([]byte, sstSize))
+	}
 	return map[string]alertCase{
 		"nothing is wrong": {during: func(s *scene) { s.read(latestManifest); getSST(s); getWAL(nil)(s) }},
+		"the databases do not fit their limit": {before: overLimit, during: useTenants},
+		"the files do not fit their limit": {
+			before: func(s *scene) {
+				lru, _ := mirror.NewLRU(sstSize)
+				s.keep(lru, nil)
+				s.write("a", sstSize)
+				s.write("b", sstSize)
+			},
+			during: func(s *scene) { s.read("a"); s.read("b"); s.put("c", make([]byte, 2*sstSize)) },
+		},
 		"an SST is damaged in the bucket": {
 			alerts: []string{"MirrorNotReady", "MirrorDegraded", "MirrorDownloadsFail", "MirrorReadsNotLocal", "MirrorErrors", "MirrorUpstreamThrottles"},
 			before: func(s *scene) { s.fail(s.ssts[0], errSlowDown) }, during: getSST,

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	_ "embed" // status.html
 	"encoding/json"
+	"errors"
 	"fmt"
 	"html"
 	"io"
@@ -17,6 +18,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/stardustdb/stardust/mirror"
+	"github.com/stardustdb/stardust/slatedb"
 )
 
 //go:embed status.html
@@ -112,10 +114,8 @@ type health struct {
 // health returns how the sidecar is doing now.
 func (s *Sidecar) health() health {
 	start, warmth := s.start.Load(), s.mirror.Handle().Warmth()
-	h := health{missing: warmth.Missing, err: cmp.Or(start.err, s.mirror.Handle().DiskErr(), s.manifestErr(), warmth.Err)}
-	if s.database != nil {
-		h.notice = s.database.Notice()
-	}
+	notice, manifestErr := s.databaseHealth()
+	h := health{missing: warmth.Missing, notice: notice, err: cmp.Or(start.err, s.mirror.Handle().DiskErr(), manifestErr, warmth.Err)}
 	if warmth.Unmirrorable > 0 {
 		h.notice = fmt.Sprintf("objects that cannot be mirrored: %d; the last: %v", warmth.Unmirrorable, warmth.Refusal)
 	}
@@ -135,12 +135,17 @@ func (s *Sidecar) health() health {
 	return h
 }
 
-// manifestErr says why the database's newest manifest is not mirrored; nil if it is.
-func (s *Sidecar) manifestErr() error {
+// databaseHealth returns what the operator should know of the databases, and why a newest manifest is not mirrored.
+// Lack of room is only a notice, because the operator has chosen the limit.
+func (s *Sidecar) databaseHealth() (notice string, manifestErr error) {
 	if s.database == nil {
-		return nil
+		return "", nil
 	}
-	return s.database.Err()
+	err := s.database.Err()
+	if errors.Is(err, slatedb.ErrNoRoom) {
+		return cmp.Or(s.database.Notice(), err.Error()), nil
+	}
+	return s.database.Notice(), err
 }
 
 // renderStatus fills in status.html. nonce is that of the page's own script, as

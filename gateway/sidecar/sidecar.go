@@ -68,12 +68,13 @@ func New(ctx context.Context, options Options) (*Sidecar, error) {
 	if options.AnswersInOutages() {
 		s.outage = &outageDetector{bucket: counted, uncounted: bare, calls: calls, after: outageAfter}
 	}
-	metrics, err := newMetrics(s)
+	cache := eviction.Of(policy)
+	metrics, err := newMetrics(s, cache != nil)
 	if err == nil {
 		front := &fallbackStore{
 			Mirror: m, upstream: options.Upstream, identity: cmp.Or(options.Mirror.Identity, options.Upstream.String()),
 			writeOnce: options.WriteOnce, consistent: options.Consistent, clock: options.clock(), metrics: metrics, logger: options.Logger,
-			policy: policy, cache: eviction.Of(policy),
+			policy: policy, cache: cache,
 			immutable: options.isImmutable, outage: s.outage, unconfirmed: newUnconfirmedAnswers(options.clock()),
 		}
 		s.endpoint, err = s3.NewHandler(front, options.endpointOptions(front, func(o s3.Observation) {
