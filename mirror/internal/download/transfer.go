@@ -81,8 +81,12 @@ func (t *transfer) run(ctx context.Context, front *worker) error {
 func (t *transfer) verify(ctx context.Context) error {
 	err := t.draft.Verify(ctx)
 	mismatch, isMismatch := errors.AsType[*draft.MismatchError](err)
-	if isMismatch {
-		return t.rereadAndCompare(ctx, mismatch)
+	if !isMismatch {
+		return err
+	}
+	err = t.rereadAndCompare(ctx, mismatch)
+	if err == nil {
+		t.draft.Accept()
 	}
 	return err
 }

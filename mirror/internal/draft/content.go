@@ -22,6 +22,8 @@ type content struct {
 	md5  md5Prefix
 	// isVerified is true once all bytes are present and have passed the available checks.
 	isVerified bool
+	// mismatch is set while the bytes have failed an inconclusive check, and no second download has confirmed them.
+	mismatch *MismatchError
 }
 
 // spanCRC is the CRC of one byte range of the object.

@@ -31,7 +31,7 @@
 //
 //  1. All bytes of a draft belong to the object version with which the draft was begun.
 //  2. The first feed to claim a byte writes it. If bytes turn out to be corrupt, every read that has taken any
-//     bytes from the file fails.
+//     bytes from the file fails. While that is in doubt, the draft takes no new reader, and no whole read ends well.
 //  3. A draft is installed only under its path lock, after its checksum was verified.
 //  4. A draft is retired by every write or delete of its path, and by every response that shows another version.
 //  5. A caller acquires the draft before it sends its request to the remote. So if a write overtakes the response,

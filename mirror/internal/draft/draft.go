@@ -63,6 +63,7 @@ type participants struct {
 	readers          []*Reader
 	pendingRanges    []int64 // the first offsets of the ranged GETs of reads that wait for their responses
 	isDownloading    bool    // a download is filling the draft
+	isVerifying      bool    // a call of Verify is running
 	hasCompletedRead bool    // a read has finished its range, so keep the draft for later ranges
 	// feedFailure is the error of the last failed GET. It is reported to a reader that cannot continue.
 	feedFailure error
@@ -121,8 +122,11 @@ func (d *Draft) await(ctx context.Context, limit time.Duration, condition func()
 	}
 }
 
-// isUsable reports whether the draft accepts new readers and feeds. d.mu is held.
+// isUsable reports whether the draft may still become a copy. d.mu is held.
 func (d *Draft) isUsable() bool { return d.state == stateOpen && !d.isRetired }
+
+// acceptsReaders reports whether a new read may take bytes from the draft. d.mu is held.
+func (d *Draft) acceptsReaders() bool { return d.isUsable() && d.content.mismatch == nil }
 
 // willBeInstalledSoon reports whether the draft is being installed on a disk that is fast enough to wait for. d.mu
 // is held.

@@ -18,7 +18,7 @@ import (
 // is missing. A read must not depend on a later GET, which would fail if the object were replaced by then. d.mu is
 // held.
 func (d *Draft) canServe(bytes Span) bool {
-	return d.isUsable() && (d.content.present.firstMissing(bytes.From) >= bytes.To || d.feedCovering(bytes) != nil)
+	return d.acceptsReaders() && (d.content.present.firstMissing(bytes.From) >= bytes.To || d.feedCovering(bytes) != nil)
 }
 
 // feedCovering returns a nearby feed that will deliver everything that the draft lacks of a byte range, or nil.
@@ -122,7 +122,7 @@ func (d *Draft) ReadFromResponse(ctx context.Context, a *ReadResponse, extension
 		return nil
 	}
 	d.update(func() {
-		if d.isUsable() && !d.isDiskLagging && a.detach() {
+		if d.acceptsReaders() && !d.isDiskLagging && a.detach() {
 			bytes := Span{a.get.Offset, a.get.End}
 			r = d.newReader(ctx, bytes, extensions)
 			r.isShortRange = !a.get.IsWholeObject && bytes.To-bytes.From < MinFeedSize
@@ -150,7 +150,7 @@ func (t *Table) Resume(ctx context.Context, object *objectstore.GetResult, stall
 	}
 	err := d.Begin(ctx, object, false)
 	d.update(func() {
-		if err == nil && d.isUsable() {
+		if err == nil && d.acceptsReaders() {
 			r = d.newReader(ctx, Span{object.Start, object.End}, objectstore.Extensions{})
 			r.isResumed, r.remote.StallTimeout = true, stall
 		}

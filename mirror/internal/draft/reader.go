@@ -30,8 +30,8 @@ type Reader struct {
 	span   Span
 	// isResumed is true if [Table.Resume] created the reader to continue a read of a damaged copy.
 	isResumed bool
-	// isShortRange is true if the reader has sent its own GET for less than MinFeedSize bytes. Verifying the draft
-	// would take another request, which would double the time of such a read.
+	// isShortRange is true if the reader has sent its own GET for less than MinFeedSize bytes. Asking for the
+	// object's CRC would take another request, which would double the time of such a read.
 	isShortRange bool
 
 	// Draft.mu guards the fields in this group.
@@ -81,7 +81,7 @@ func (r *Reader) Read(p []byte) (int, error) {
 		return 0, nil
 	}
 	n, err := r.read(p[:min(int64(len(p)), r.span.To-r.offset)])
-	if err == nil && r.offset+int64(n) == r.remote.Object.Size && !r.hasLeftDraft {
+	if err == nil && r.offset+int64(n) == r.remote.Object.Size {
 		err = r.awaitVerification()
 	}
 	if err != nil {
@@ -193,24 +193,6 @@ func (r *Reader) awaitBytes() {
 	default:
 		f.awaitProgress(r.ctx, r.offset, own)
 	}
-}
-
-// awaitVerification withholds the object's last bytes until their feed has ended, since the end of a GET may reveal
-// corruption. A read of the whole object also waits for the draft's checksum to be verified.
-func (r *Reader) awaitVerification() error {
-	d, size := r.d, r.remote.Object.Size
-	d.await(r.ctx, followTimeout, func() bool {
-		if r.isShortRange || d.state > stateInstalling || d.isDiskLagging && d.content.isVerified {
-			return true
-		}
-		ending := slices.ContainsFunc(d.feeds, func(f *Feed) bool { return f.offset == size })
-		whole := r.span.From == 0 && (d.isDownloading || len(d.feeds) > 0)
-		return !ending && !whole
-	})
-	if d.checkUnderLock(func() bool { return d.content.resetCount != max(r.resetCount, 0) }) && (r.resetCount >= 0 || size == 0) {
-		return r.connectionError(ErrRolledBack)
-	}
-	return r.ctx.Err()
 }
 
 // connectionError returns the error for a read that cannot continue. The error is transient, as if the read's own

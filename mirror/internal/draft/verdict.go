@@ -77,20 +77,37 @@ func mayBeMD5(etag string, headers objectstore.S3Headers) bool {
 
 // Verify checks a complete draft against the object's checksums. It reads from the disk the bytes that no feed has
 // hashed. The error is a [StartOverError] (as from [Draft.CheckCRC]), a [MismatchError], a disk error, or an error
-// of the remote.
+// of the remote. Concurrent calls take turns, and share the result.
 func (d *Draft) Verify(ctx context.Context) error {
+	takeTurn := func() bool {
+		wasFree := !d.isVerifying
+		d.isVerifying = true
+		return wasFree
+	}
+	if !d.await(ctx, 0, takeTurn) {
+		return ctx.Err()
+	}
+	defer d.update(func() { d.isVerifying = false })
 	if d.checkUnderLock(func() bool { return d.content.isVerified }) {
 		return nil
 	}
+	isFinal := d.checkUnderLock(func() bool { return d.hasFullMetadata }) // or else the object may have an unknown CRC
 	err := d.CheckCRC()
 	if err == nil {
 		err = d.checkWithoutCRC(ctx)
 	}
-	if err == nil {
-		d.update(func() { d.content.isVerified = true })
+	mismatch, isMismatch := errors.AsType[*MismatchError](err)
+	switch {
+	case isMismatch:
+		d.update(func() { d.content.mismatch = mismatch })
+	case err == nil && isFinal:
+		d.Accept()
 	}
 	return err
 }
+
+// Accept records that the bytes of a complete draft are right, as when they have come twice after a [MismatchError].
+func (d *Draft) Accept() { d.update(func() { d.content.isVerified, d.content.mismatch = true, nil }) }
 
 // checkWithoutCRC verifies the draft of an object for which the remote has no CRC, using the Inspector or the ETag.
 func (d *Draft) checkWithoutCRC(ctx context.Context) error {
@@ -98,7 +115,12 @@ func (d *Draft) checkWithoutCRC(ctx context.Context) error {
 	if want.kind.Known() {
 		return nil
 	}
-	object, _ := d.Version()
+	d.mu.Lock()
+	object, known := d.object.Meta, d.content.mismatch
+	d.mu.Unlock()
+	if known != nil {
+		return known
+	}
 	object.Path = d.path
 	err := d.table.ConfirmResponse(ctx, object)
 	if err != nil {
