@@ -82,7 +82,7 @@ func (g *branchGraph) discard(at string, options *DeleteBranchOptions, vacate fu
 		}
 	}
 	for _, tag := range g.tagsOf(directory) {
-		g.remove(&tag)
+		g.remove(g.inEffect(&tag))
 	}
 	return cmp.Or(g.Err, vacate())
 }
@@ -93,9 +93,10 @@ func (g *branchGraph) checkMerged(at string, directory int64) error {
 	if isEdited {
 		return conflictError(CodeUnmerged, "the transaction has edited the branch %q; force its removal", at)
 	}
-	for _, tag := range g.tagsOf(directory) {
-		count := g.countUnmerged(&tag)
-		_, hasTarget := g.presentTargetOf(&tag)
+	for _, stored := range g.tagsOf(directory) {
+		tag := g.inEffect(&stored)
+		count := g.countUnmerged(tag)
+		_, hasTarget := g.presentTargetOf(tag)
 		switch {
 		case count > 0 && tag.Target != nil && !hasTarget:
 			return conflictError(CodeUnmerged, "the target of the branch %q is gone, so no other directory may have its files; force its removal", at)

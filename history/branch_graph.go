@@ -7,7 +7,8 @@ package history
 // silently lack earlier work, or lose its corrections.
 //
 // Invariant: a branch's tag names one such directory, and the revisions in which that directory had the base. At first
-// that is the origin. Each merge replaces the base and that directory, in its own commit.
+// that is the origin. Each merge replaces the base and that directory, in its own commit. branch_trial.go says how a
+// branch gets its former base back if that directory is discarded.
 //
 // The base then spreads in two ways, which the tags of other branches record:
 //
@@ -254,8 +255,16 @@ const maxOrigins = 8
 func (g *branchGraph) remove(branch *tree.Tag) {
 	for _, other := range slices.Clone(g.tags) {
 		amended := other
-		if other.Target != nil && other.Target.Directory == branch.Branch && branch.Target != nil && other.Target.HasBaseAt(branch.Revision) {
-			amended.Target = g.passedOn(*other.Target, *branch.Target)
+		for i, target := range amended.Targets() {
+			if target.Directory != branch.Branch {
+				continue
+			}
+			if i < len(amended.Fallbacks) && hasPassedWorkOn(branch, &amended.Fallbacks[i]) {
+				amended.Fallbacks = amended.Fallbacks[:i]
+			}
+			if branch.Target != nil && target.HasBaseAt(branch.Revision) {
+				*target = g.passedOn(*target, *branch.Target)
+			}
 		}
 		chain := other.Origin.Chain()
 		if len(chain) > 0 && chain[len(chain)-1].Directory == branch.Branch {
@@ -270,14 +279,14 @@ func (g *branchGraph) remove(branch *tree.Tag) {
 }
 
 // passedOn returns the target that replaces a deleted one, which was merged into next.
-func (g *branchGraph) passedOn(deleted, next tree.Target) *tree.Target {
+func (g *branchGraph) passedOn(deleted, next tree.Target) tree.Target {
 	all := slices.Concat(next.Former, deleted.Former)
 	deleted.Former = nil
 	next.Former = slices.DeleteFunc(append(all, deleted), func(former tree.Target) bool {
 		isFormer := func(o tree.Origin) bool { return o.Directory == former.Directory }
 		return !slices.ContainsFunc(g.tags, func(t tree.Tag) bool { return slices.ContainsFunc(t.Origin.Chain(), isFormer) })
 	})
-	return &next
+	return next
 }
 
 // removeAbandonedTags makes the batch remove the abandonedTags.
@@ -298,7 +307,7 @@ func (g *branchGraph) abandonedTags() []tree.Tag {
 		if exists {
 			return true
 		}
-		_, err := g.treeAt(t.Revision)
+		_, err := g.treeAt(max(t.Revision, t.Undone))
 		return !reads.IsForgotten(err)
 	})
 }

@@ -61,6 +61,7 @@ func (g *branchGraph) list() (all []BranchInfo, _ error) {
 		if tag.Branch == 0 || !exists || g.tagOf(tag.Branch).Name != tag.Name {
 			continue
 		}
+		tag = g.inEffect(tag)
 		info := BranchInfo{Path: at, Tag: tag.Name, Created: cmp.Or(tag.Created, tag.Time), Unmerged: g.countUnmerged(tag)}
 		target, hasTarget := g.presentTargetOf(tag)
 		if hasTarget {

@@ -228,7 +228,6 @@ func TestAMergeFindsItsBase(t *testing.T) {
 		"one without the merge":    worked + "branch app next; merge try app; merge try next ! no_base",
 		"past the origin":          worked + "branch try sub; merge sub app ! no_base; merge try app; put sub/b 2; merge sub app; has app a=1 b=2",
 		"back to the origin":       worked + "branch app next; merge try next; merge try app ! no_base; merge next app; delete next; put try/b 2; merge try app",
-		"its target is discarded":  worked + "branch app next; merge try next; delete next force; merge try app ! is gone; list /try>:2; delete try ! is gone",
 		"a tag that was moved":     named + "tag fork; put try/b 2; merge try app ! did not equal; merge try app since=fork; has app a=0 b=2",
 		"moved where both agree":   named + "put app/a 1; tag fork; put try/b 2; merge try app; has app a=1 b=2",
 	})
@@ -262,14 +261,14 @@ func TestTheMergesAndTagsOfOlderReleasesAreRecognized(t *testing.T) {
 		"the same change by hand":  old + "put app/a 1; forget; merge try app",
 		"merged":                   old + "old-merge try app a; merge try app ! seems to have merged",
 		"merged, and forgotten":    old + "old-merge try app a; begin; put x 1; put y 1; commit; forget; merge try app ! seems",
-		"the target corrects it":   named + "old-merge try app a; put app/a 0; merge try app ! seems",
-		"the branch corrects it":   named + "old-merge try app a; put try/a 0; merge try app ! seems",
-		"a removal":                named + "rm try/b; old-merge try app b; put app/b 0; merge try app ! seems",
-		"a label":                  named + "patch try/b {color red}; old-merge try app b; patch app/b {color null}; merge try app ! seems",
-		"in the other direction":   named + "put app/b 1; old-merge app try b; put app/b 0; merge try app ! seems",
-		"and then branched":        named + "old-merge try app a; put app/a 0; branch app next; merge try next ! seems",
-		"both still agree":         named + "old-merge try app a; merge try app",
-		"a batch that only writes": named + "begin; put app/a 1; put app/n 1; commit; put app/a 0; merge try app; has app a=1 b=0 n=1",
+		"the target corrects it":   old + "old-merge try app a; put app/a 0; merge try app ! seems",
+		"the branch corrects it":   old + "old-merge try app a; put try/a 0; merge try app ! seems",
+		"a removal":                old + "rm try/b; old-merge try app b; put app/b 0; merge try app ! seems",
+		"a label":                  old + "patch try/b {color red}; old-merge try app b; patch app/b {color null}; merge try app ! seems",
+		"in the other direction":   old + "put app/b 1; old-merge app try b; put app/b 0; merge try app ! seems",
+		"and then branched":        old + "old-merge try app a; put app/a 0; branch app next; merge try next ! seems",
+		"a recorded target":        named + "old-merge try app a; put app/a 0; merge try app; has app a=1 b=0",
+		"a batch that only writes": old + "begin; put app/a 1; put app/n 1; commit; put app/a 0; merge try app; has app a=1 b=0 n=1",
 		"one batch for both":       "branch app try; begin; put try/a 1; put app/a 1; commit; put app/a 0; merge try app",
 	})
 }
@@ -299,6 +298,66 @@ func TestAnUndoTakesBackTheMoveOfTheTag(t *testing.T) {
 		"a removal, with a new": worked + "rm try; mark r; branch app try; rm try/a; undo r; tags 1",
 		"a plain tag":           worked + "tag v1; mark r; undo r ! nothing_to_undo",
 	})
+}
+
+func TestAnUndoneMergeOfADeletedBranchIsOfferedAgain(t *testing.T) {
+	const (
+		shipped = "merge try app; mark m; delete try; mark d; "
+		offered = "list /try>/app:1; put try/b 1; merge try app; has app a=1 b=1; tags 1"
+		onward  = worked + "branch app next; merge try next; merge next app; mark m; delete next; mark d; "
+	)
+	stories := map[string]string{
+		"the name is free":      named + shipped + "undo m; tags 0; branch app other fork; delete other; undo d; " + offered,
+		"the name is taken":     named + shipped + "branch app other fork; undo m; delete other; undo d; " + offered,
+		"it has its name again": named + shipped + "undo m; undo d; merge try app since=fork; has app a=1 b=0",
+		"passed on":             onward + "undo m; merge try app ! no_base; undo d; merge try app ! no_base; merge next app; has app a=1 b=0",
+		"passed on, back first": onward + "undo d; undo m; merge try app ! no_base; merge next app; merge try app; has app a=1 b=0",
+	}
+	for name, steps := range map[string]string{
+		"the merge first":    shipped + "undo m; tags 0; undo m ! nothing_to_undo; undo d; " + offered,
+		"the deletion first": shipped + "undo d; undo m; " + offered,
+		"two merges":         "merge try app; mark first; put try/n 1; " + shipped + "undo m; undo first; undo d; list /try>/app:2",
+		"one file":           "put try/n 1; " + shipped + "undo m app/n; undo d; list /try>/app:0",
+		"redone":             shipped + "undo m; undo; undo d; put app/a 0; merge try app; has app a=0 b=0",
+		"redone later":       shipped + "undo m; mark u; undo d; undo u; put app/a 0; merge try app; has app a=0 b=0",
+		"twice":              shipped + "undo m; undo d; " + shipped + "undo m; undo d; " + offered,
+		"removed in between": "merge try app; mark m; rm try; undo; delete try; mark d; undo m; undo d; " + offered,
+	} {
+		stories[name], stories[name+", with a name"] = worked+steps, named+steps
+	}
+	tellAll(t, stories)
+}
+
+func TestADiscardedTrialHandsTheBaseBack(t *testing.T) {
+	const (
+		trial   = "branch app ci; merge try ci; "
+		arrives = "list /try>/app:1; merge try app; has app a=1 b=0"
+	)
+	stories := make(map[string]string)
+	for name, steps := range map[string]string{
+		"once":               worked + trial + "merge try app ! no_base; DISCARD; " + arrives,
+		"again and again":    worked + trial + "DISCARD; " + trial + "DISCARD; " + arrives,
+		"two merges into it": worked + trial + "put try/b 1; merge try ci; DISCARD; merge try app; has app a=1 b=1",
+		"after a merge":      worked + "merge try app; put app/a 0; put try/b 1; " + trial + "DISCARD; merge try app; has app a=0 b=1",
+		"with forgets":       worked + trial + "put x 1; forget; DISCARD; forget; " + arrives,
+		"in a transaction":   worked + "begin; " + trial + "commit; DISCARD; " + arrives,
+		"an old tag":         named + "old-tag fork; " + trial + "DISCARD; " + arrives,
+		"since":              named + trial + "DISCARD; merge try app since=fork; has app a=1 b=0",
+		"a trial of it":      worked + trial + "branch ci sub; put try/b 1; merge try sub; delete sub force; list /ci>/app:1 /try>/ci:1; DISCARD; list /try>/app:2",
+		"a branch of it":     worked + trial + "branch ci sub; DISCARD; merge try app ! no_base; delete sub force; " + arrives,
+		"it comes back":      worked + trial + "DISCARD; undo; merge try app ! no_base; list /ci>/app:1 /try>/ci:0; DISCARD; " + arrives,
+		"the branch returns": worked + trial + "rm try; undo; DISCARD; " + arrives,
+		"it was merged once": worked + trial + "merge ci app; put app/a 0; put try/b 1; merge try ci; DISCARD; merge try app; has app a=0 b=1",
+		"a part was merged":  worked + trial + "mark r; put try/b 1; merge try ci; merge ci app at=r; DISCARD; merge try app ! is gone",
+		"merged with since":  worked + "branch app ci fork; merge try ci; merge ci app since=fork; DISCARD; merge try app ! is gone; delete try ! is gone",
+		"one revision":       worked + "mark r; branch app ci; merge try ci at=r; DISCARD; merge try app at=r; undo; list /try>/app:1; undo; list /try>/app:0",
+		"an earlier undo":    worked + "merge try app; mark r; put try/b 1; " + trial + "DISCARD; undo r; list /try>/app:2",
+		"a later undo":       worked + trial + "DISCARD; merge try app; mark r; branch app x; undo r; merge try x ! no_base; merge try app",
+	} {
+		stories[name] = strings.ReplaceAll(steps, "DISCARD", "delete ci force")
+		stories[name+", by rm"] = strings.ReplaceAll(steps, "DISCARD", "rm ci")
+	}
+	tellAll(t, stories)
 }
 
 func TestBranchesAreListedAndDeleted(t *testing.T) {

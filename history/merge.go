@@ -53,6 +53,11 @@ type Merged struct {
 	At int64
 	// Warning, if not empty, says why the tag given as Since is probably the wrong one. It is set after conflicts too.
 	Warning string `json:",omitempty"`
+	// UnmatchedSkips has the paths of [MergeOptions.Skip] at which neither side has anything, as they were given. A
+	// pattern or a misspelled path leaves nothing out. UnmatchedSkips is set after conflicts too.
+	UnmatchedSkips []string `json:",omitempty"`
+	// Kept has the files that stay in the target although the source has removed them.
+	Kept []KeptFile `json:",omitempty"`
 }
 
 // Merge does to the directory target what was done to the branch source since its last merge, or else since its
@@ -62,8 +67,8 @@ type Merged struct {
 // The merge is one commit, which also moves the branch's tag. It makes none if the source has not changed.
 //
 // The target must have the branch's earlier work. That holds for the target of its last merge, or else its origin, and
-// for the branches that were made of that directory since. Any other merge fails with [CodeNoBase], [CodeCatchUp] or
-// [CodeNotBranch].
+// for the branches that were made of that directory since. A merge into a branch that was then discarded does not count.
+// Any other merge fails with [CodeNoBase], [CodeCatchUp] or [CodeNotBranch].
 //
 // It also returns StatusConflict with [CodeChangedSince] and all conflicts; StatusNotFound if the source or the target is
 // missing, and with CodeForgotten if a revision is; StatusInvalidArgument, with CodeTooLarge if the changes exceed one
@@ -79,12 +84,12 @@ func Merge(ctx context.Context, db *stardust.DB, source, target string, options 
 	ctx = readset.Carry(ctx, &readset.Set{OmitsImplied: true})
 	result, err := db.Tree().WithContext(ctx).Atomically(func(b *stardust.Batch) error { return m.addTo(ctx, db, b) })
 	if err != nil {
-		return Merged{Warning: m.warning}, unwrapEditError(err)
+		return m.failed(), unwrapEditError(err)
 	}
 	if result.Revision != 0 {
 		m.editor.runCommitCallbacks(result)
 	}
-	return Merged{Outcome{result.Revision, differencesOf(m.steps)}, m.head.revision, m.warning}, nil
+	return m.result(result.Revision), nil
 }
 
 // MergeInBatch adds the edits of a [Merge] to a batch of db, and has its errors. The target is as the batch sees it.
@@ -113,10 +118,16 @@ func MergeInBatch(ctx context.Context, db *stardust.DB, batch *stardust.Batch, s
 		err = m.addTo(ctx, db, batch)
 	}
 	if err != nil {
-		return Merged{Warning: m.warning}, err
+		return m.failed(), err
 	}
-	return Merged{Outcome{Changes: differencesOf(m.steps)}, m.head.revision, m.warning}, nil
+	return m.result(0), nil
 }
+
+func (m *merge) result(commit int64) Merged {
+	return Merged{Outcome{commit, differencesOf(m.steps)}, m.head.revision, m.warning, m.unmatchedSkips, m.kept}
+}
+
+func (m *merge) failed() Merged { return Merged{Warning: m.warning, UnmatchedSkips: m.unmatchedSkips} }
 
 // readSourceIn makes all of a merge's source a read of the batch. If the batch commits, each later revision that the
 // merge may pin has had the same source.
@@ -134,21 +145,23 @@ func readSourceIn(batch *stardust.Batch, source string) error {
 // merge is one call of Merge or MergeInBatch.
 type merge struct {
 	options        *MergeOptions
-	source, target string          // absolute
-	skip           map[string]bool // paths as in a mergedNode
-	isAlone        bool            // the merge is not part of a program's transaction
+	source, target string   // absolute
+	skip           []string // options.Skip, as paths of a mergedNode
+	isAlone        bool     // the merge is not part of a program's transaction
 
 	// The other fields are those of the last call of addTo.
-	base, head side // the source at both revisions
-	pins       []func()
-	warning    string
-	steps      []*nodeStep
-	editor     *editor
+	base, head     side // the source at both revisions
+	pins           []func()
+	warning        string
+	unmatchedSkips []string
+	kept           []KeptFile
+	steps          []*nodeStep
+	editor         *editor
 }
 
 // newMerge checks the arguments. The caller calls unpin when the merge has ended.
 func newMerge(source, target string, o *MergeOptions) (*merge, error) {
-	m := &merge{options: o, source: absolutePath(source), target: absolutePath(target), skip: make(map[string]bool)}
+	m := &merge{options: o, source: absolutePath(source), target: absolutePath(target)}
 	switch {
 	case o.Since != "" && strings.TrimSpace(o.Since) == "":
 		return nil, invalidArgumentError("since: give the tag or the revision at which the source began")
@@ -171,7 +184,7 @@ func (m *merge) parseSkippedPaths() error {
 		case path.IsAbs(clean) && isWithin(clean, m.target):
 			clean = clean[len(m.target):]
 		}
-		m.skip[absolutePath(clean)] = true
+		m.skip = append(m.skip, absolutePath(clean))
 	}
 	return nil
 }
@@ -227,22 +240,24 @@ func (m *merge) addTo(ctx context.Context, db *stardust.DB, batch *stardust.Batc
 	if err := cmp.Or(err, errTarget); err != nil {
 		return err
 	}
+	m.unmatchedSkips = m.findUnmatchedSkips(g)
 	plan := newMergePlan(g, m, batchTarget{batch})
 	m.steps, err = plan.steps()
-	if err != nil {
+	target, errTarget := g.now.EntityAt(m.target)
+	if err := cmp.Or(err, errTarget); err != nil {
 		return err
 	}
+	m.kept = m.findKeptFiles(g, target, plan.absent)
 	m.editor = newBatchEditor()
 	err = m.editor.addSteps(m.steps, false)
 	switch {
 	case len(m.editor.edits) > stardust.MaxEdits:
 		return m.tooLargeError()
 	case err != nil, m.options.DryRun:
-		return err
+		return cmp.Or(err, g.Err)
 	case m.options.Message != "":
 		err = batch.SetMessage(m.options.Message)
 	}
-	target, errTarget := g.now.EntityAt(m.target)
 	source := m.head.entity
 	switch {
 	case branch != nil && plan.hasSourceChanged:
@@ -254,7 +269,7 @@ func (m *merge) addTo(ctx context.Context, db *stardust.DB, batch *stardust.Batc
 		return err
 	}
 	inside.Of(batch).AddMerge(tree.MergeOf{Source: source, Target: max(target, 0)}, m.isAlone)
-	return cmp.Or(err, errTarget, g.Err, m.editor.addTo(batch))
+	return cmp.Or(err, g.Err, m.editor.addTo(batch))
 }
 
 func (m *merge) tooLargeError() error {

@@ -80,14 +80,14 @@ func (m *merge) tagToMerge(g *branchGraph, source, target int64) (*tree.Tag, err
 	case len(tags) > 1:
 		return nil, m.unclearBaseError(&tags[0], fmt.Sprintf("it has the two tags %q and %q", tags[0].Name, tags[1].Name))
 	case tags[0].Unclear != 0:
-		return nil, m.unclearBaseError(&tags[0], "a merge with since, or a replay, has left its tag behind")
+		return nil, m.unclearBaseError(&tags[0], "a merge with since, a replay or a repair has left its tag behind")
 	}
-	return &tags[0], nil
+	return g.inEffect(&tags[0]), nil
 }
 
 // isCatchingUp reports whether the target is a branch, and the source a directory that this branch is merged into.
 func (g *branchGraph) isCatchingUp(source, target int64) bool {
-	branch := g.tagOf(target)
+	branch := g.inEffect(g.tagOf(target))
 	switch {
 	case branch == nil:
 		return false
@@ -129,21 +129,24 @@ func (m *merge) pinBranchSides(g *branchGraph, branch *tree.Tag) (err error) {
 	return err
 }
 
-// checkTargetHasBase refuses a target for which the base would give another tree than git's.
+// checkTargetHasBase refuses a target for which the base would give another tree than git's. If the branch's tag names no
+// target, it fills in one.
 func (m *merge) checkTargetHasBase(g *branchGraph, branch *tree.Tag, target int64) error {
-	recorded := *branch
-	if branch.Target == nil {
-		recorded.Target = g.findTargetByContent(m.base, target)
+	isRecorded := branch.Target != nil
+	if !isRecorded {
+		branch.Target = g.findTargetByContent(m.base, target)
 	}
-	targets := g.targetsOf(&recorded)
+	targets := g.targetsOf(branch)
 	switch {
-	case recorded.Target == nil:
+	case branch.Target == nil:
 		return m.unclearBaseError(branch, fmt.Sprintf("it did not equal %q at its tag", shownPath(m.target)))
 	case !slices.Contains(targets, target):
-		return m.otherTargetError(g, &recorded)
+		return m.otherTargetError(g, branch)
+	case isRecorded:
+		return nil
 	}
 	for _, directory := range slices.Compact([]int64{targets[0], target}) {
-		revision := g.findUnrecordedMerge(m.base, branch, directory)
+		revision := g.findUnrecordedMerge(m.base, branch.Branch, directory)
 		if revision != 0 {
 			return m.unclearBaseError(branch, fmt.Sprintf("revision %d seems to have merged it without moving its tag", revision))
 		}
@@ -218,7 +221,7 @@ func (m *merge) otherTargetError(g *branchGraph, branch *tree.Tag) error {
 
 // moveTag makes the batch record that the target has the branch as of the merge's head.
 func (m *merge) moveTag(g *branchGraph, branch tree.Tag, target int64) {
-	branch.Created = cmp.Or(branch.Created, branch.Time)
+	branch.Created, branch.Fallbacks = cmp.Or(branch.Created, branch.Time), g.fallbacksAfterMerge(&branch, target)
 	branch.Revision, branch.Merged, branch.Altered, branch.Base = m.head.revision, 0, nil, 0
 	branch.Target = &tree.Target{Directory: target, Since: tree.ThisCommit}
 	if m.head.entity != branch.Branch {
@@ -241,7 +244,7 @@ func (m *merge) findGivenSides(g *branchGraph) error {
 		return err
 	}
 	err := base.findDirectory(m.source, fmt.Sprintf("at revision %d, the source", base.revision))
-	since := g.tagNamed(strings.TrimSpace(m.options.Since))
+	since := g.inEffect(g.tagNamed(strings.TrimSpace(m.options.Since)))
 	if reads.IsAbsent(err) && since != nil && since.Branch == head.entity && since.Revision == base.revision {
 		renamed, errRenamed := g.baseOf(since)
 		if errRenamed == nil {
@@ -288,7 +291,7 @@ func (m *merge) markTags(g *branchGraph, target int64) {
 		namesTarget := func(t tree.Tag) bool {
 			return t.Target != nil && t.Target.Directory == target || t.Origin != nil && t.Origin.Directory == target
 		}
-		return source.Target == nil || g.tagOf(target) != nil || slices.ContainsFunc(g.tags, namesTarget) || slices.Contains(g.targetsOf(source), target)
+		return source.Target == nil || g.tagOf(target) != nil || slices.ContainsFunc(g.tags, namesTarget) || slices.Contains(g.targetsOf(g.inEffect(source)), target)
 	}
 	for _, tag := range slices.Clone(g.tags) {
 		marked := tag

@@ -62,6 +62,39 @@ func TestASkippedPathIsRelativeOrOfEitherSide(t *testing.T) {
 	}
 }
 
+func TestAMergeNamesTheSkipsThatMatchNothing(t *testing.T) {
+	s := newStory(t)
+	s.tell(worked + "rm try/b; put app/own 1; put try/d/secret 1")
+	skip := []string{"*.env", "a", "b", "own", "secret", "/try/d", ".", "a/beneath"}
+	for _, isDry := range []bool{true, false} {
+		merged, err := history.Merge(t.Context(), s.db, "try", "app", history.MergeOptions{Skip: skip, DryRun: isDry})
+		kit.Must(t, err)
+		want(t, merged.UnmatchedSkips, "*.env", "secret", "a/beneath")
+	}
+}
+
+func TestAMergeNamesTheRemovedFilesThatTheTargetHasRenamed(t *testing.T) {
+	for steps, kept := range map[string]string{
+		"mv app/d app/e": "[{/app/e/key /try/d/key}]",
+		"mv app/d/key app/k; put app/k 2; put z 1; forget":    "[{/app/k /try/d/key}]",
+		"mv app/d app/e; put app/e/t 2; mv app/e/t app/e/key": "[{/app/e/key /try/d/key}]",
+		"begin; mv app/d app/e":                               "[{/app/e/key /try/d/key}]",
+		"mv app/d app/e; mv app old; branch old app":          "[{/app/e/key /try/d/key}]",
+		"mv app/d app/e; rm app/e/key":                        "[]",
+		"mv app/d elsewhere":                                  "[]",
+		"rm app/d/key":                                        "[]",
+	} {
+		s := newStory(t)
+		s.tell("put app/d/key 1; branch app try; rm try/d/key; " + steps)
+		if s.batch == nil {
+			s.tell("begin")
+		}
+		merged, err := history.MergeInBatch(t.Context(), s.db, s.batch, "try", "app", history.MergeOptions{})
+		want(t, []string{fmt.Sprint(steps, merged.Kept, err)}, steps+kept+" <nil>")
+		s.tell("commit")
+	}
+}
+
 func TestAMergeWithSinceFollowsARenameThatAForgetHasBlurred(t *testing.T) {
 	m := &mishap{T: t, db: branched(t, "put /a A")}
 	m.tell("put try/t A; mv try/t try/a; mv try/a try/b; put app/a 2; put z 1; put z 2; forget")
@@ -124,7 +157,7 @@ func TestRareBranchesKeepTheirBase(t *testing.T) {
 		"an undo beside a plain tag":           worked + "begin; put x 1; commit; mark r; tag v1; undo r; tags 2",
 		"a file of a deleted branch":           named + "merge try app; delete try; undo latest try/a; has try a=1",
 		"a merge into the root":                "branch / try; put try/app/a 1; merge try /; put try/app/b 1; merge try /; has app a=1 b=1",
-		"an old merge into the root":           "branch / try fork; put try/n 1; old-merge try / n; put n 0; merge try / ! seems",
+		"an old merge into the root":           "branch / try fork; old-tag fork; put try/n 1; old-merge try / n; put n 0; merge try / ! seems",
 		"into a branch of the same batch":      named + "begin; put x 1; put y 1; commit; begin; branch app next; merge try next; commit; has next a=1 b=0",
 		"the undo of one of two merges":        worked + "branch app other; put other/b 1; merge try app; mark r; merge other app; undo r; list /other>/app:0 /try>/app:1",
 		"an undo in the branch":                worked + "merge try app skip=a; undo latest try ! nothing_to_undo; list /try>/app:0",

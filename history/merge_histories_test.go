@@ -262,7 +262,7 @@ func (p *played) merge(source, target *line) bool {
 	target.files = result
 	p.check()
 	if merged.Commit != 0 && p.random.IntN(4) == 0 {
-		p.undo(merged.Commit, source)
+		p.undo(merged.Commit, source, options.At == "" && options.Since == "")
 		target.files = before
 		return false
 	}
@@ -278,18 +278,63 @@ func (p *played) merge(source, target *line) bool {
 	return options.At == "" && options.Since == ""
 }
 
-func (p *played) undo(merge int64, source *line) {
+// undo takes back a merge. If the merge has published all work, the source may be deleted before, and brought back.
+func (p *played) undo(merge int64, source *line, isWhole bool) {
 	p.outcomes["undone"]++
 	latest, err := history.ResolveUndo(p.Context(), p.db, history.Latest, "")
 	if err != nil || latest != merge {
 		p.Fatalf("the latest change is %d, and not the merge %d: %v", latest, merge, err)
 	}
-	if p.random.IntN(2) == 0 {
+	undone := []int64{merge}
+	switch verb := p.random.IntN(4); {
+	case verb == 0:
 		p.forget(3)
+	case verb > 1 && isWhole && p.hasChangedFiles(merge):
+		p.outcomes["deleted, and undone"]++
+		undone = slices.Insert(undone, verb-2, p.delete(source, false))
 	}
-	p.Log("undo")
-	kit.Must(p, history.Undo(p.Context(), p.db, merge, nil))
+	for _, revision := range undone {
+		p.Log("undo", revision)
+		kit.Must(p, history.Undo(p.Context(), p.db, revision, nil))
+	}
 	p.edit(source)
+}
+
+func (p *played) hasChangedFiles(revision int64) bool {
+	outcome, err := history.TakeBack(p.Context(), p.db, revision, &history.UndoOptions{DryRun: true})
+	kit.Must(p, err)
+	return len(outcome.Changes) > 0
+}
+
+func (p *played) delete(l *line, force bool) int64 {
+	p.Log("delete", l.path)
+	revision, err := history.DeleteBranch(p.Context(), p.db, l.path, &history.DeleteBranchOptions{Force: force})
+	kit.Must(p, err)
+	return revision
+}
+
+// try merges a line into a new branch of a directory, and discards that branch. The line can then go where it could before.
+func (p *played) try(source, original *line) {
+	p.outcomes["discarded"]++
+	takers, wasUnclear := maps.Clone(source.takers), source.isUnclear
+	trial := p.branch(original)
+	for range 1 + p.random.IntN(2) {
+		p.edit(source)
+		p.merge(source, trial)
+	}
+	if p.random.IntN(2) == 0 {
+		p.forget(1)
+	}
+	if p.random.IntN(2) == 0 {
+		p.delete(trial, true)
+	} else {
+		p.do("rm " + trial.path)
+	}
+	p.lines = p.lines[:len(p.lines)-1]
+	source.takers = takers
+	if !wasUnclear {
+		p.merge(source, original)
+	}
 }
 
 func (p *played) forget(keep int) {
@@ -307,9 +352,7 @@ func (p *played) catchUp(old *line) {
 	if !p.merge(old, p.branch(old.origin)) {
 		return
 	}
-	p.Log("delete", old.path)
-	_, err = history.DeleteBranch(p.Context(), p.db, old.path, nil)
-	kit.Must(p, err)
+	p.delete(old, false)
 	p.lines = slices.DeleteFunc(p.lines, func(l *line) bool { return l == old })
 }
 
@@ -326,7 +369,7 @@ func (p *played) check() {
 func (p *played) step() {
 	l, other := p.pick(p.lines), p.pick(p.lines)
 	takers := slices.DeleteFunc(slices.Clone(p.lines), func(target *line) bool { return !l.takers[target] })
-	switch verb := p.random.IntN(24); {
+	switch verb := p.random.IntN(26); {
 	case verb < 2 && len(p.lines) < 5:
 		p.branch(l)
 	case verb < 7 && len(takers) > 0:
@@ -343,13 +386,16 @@ func (p *played) step() {
 		p.forget(1)
 	case verb == 12:
 		kit.Must(p, history.Undo(p.Context(), p.db, p.do("rm "+l.path), nil))
+	case verb < 15 && len(takers) > 0:
+		p.try(l, p.pick(takers))
 	default:
 		p.edit(l)
 	}
 }
 
 // A merge gives git's tree or changes nothing. It must not be refused if the target is that of the branch's last merge, its
-// origin before any, or a branch that was made of that directory since.
+// origin before any, or a branch that was made of that directory since. An undone merge does not count, and neither does one
+// into a branch that was discarded.
 func TestWholeHistoriesAgreeWithGit(t *testing.T) {
 	need.Long(t)
 	need.Ask(t, need.Git)

@@ -85,6 +85,8 @@ type mergePlan struct {
 	// leftOut has the paths of the nodes that are skipped or in conflict, and of the directories above them.
 	leftOut   map[string]bool
 	conflicts map[string]Conflict
+	// absent has the paths of the files that the source has removed, and that the target lacks there, children first.
+	absent []string
 }
 
 func newMergePlan(g *branchGraph, m *merge, into mergeTarget) *mergePlan {
@@ -118,7 +120,9 @@ func (p *mergePlan) steps() (steps []*nodeStep, _ error) {
 // once it has more nodes than limit.
 func (p *mergePlan) planNodes(limit int) (nodes []*mergedNode) {
 	skip := make(map[string]bool)
-	maps.Copy(skip, p.skip)
+	for _, at := range p.skip {
+		skip[at] = true
+	}
 	changes := p.changesOfSource()
 	p.hasSourceChanged = len(changes) > 0
 	for _, n := range p.withoutSkipped(changes, skip) {
@@ -246,6 +250,9 @@ func (p *mergePlan) planNode(n *mergedNode) bool {
 		n.present = &stardust.Entry{Path: p.target + n.from, Record: *present.Node}
 		conflict = p.planExistingNode(n, base, head, present)
 	case n.head == nil:
+		if n.kind == stardust.KindFile {
+			p.absent = append(p.absent, n.from)
+		}
 		return false
 	case n.base != nil:
 		conflict = "removed or renamed it"

@@ -1,11 +1,11 @@
 package history
 
-// A merge by release 0.10 leaves its branch's tag alone, and is not marked as a merge. Neither is one that a repair has
-// restored. A later merge from that tag would take back the corrections that either side has made since.
+// A merge by release 0.10 leaves its branch's tag alone, and is not marked as a merge. A later merge from that tag would
+// take back the corrections that either side has made since.
 //
 // Such a merge leaves a trace: a batch has read one side, and has given a node a value that the other side had got
-// before. A program may do the same, so the trace counts only where the sides differ in that value now. A tag that
-// names no target is older than the marks. There any trace counts, also one that forgets have blurred.
+// before. A program may do the same, and the search reads all changes of both sides. So it is only for a tag that names no
+// target, as those of that release do.
 
 import (
 	"cmp"
@@ -13,7 +13,6 @@ import (
 	"slices"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/inside"
 )
 
@@ -24,24 +23,22 @@ type fieldValue struct{ field, value string }
 type traceSearch struct {
 	*branchGraph
 	since       int64 // the revision of the base
-	isUnmarked  bool  // the branch's tag names no target
 	directories [2]int64
 	// batches has what each batch since the base has read, by revision. It lacks those that are marked as merges.
 	batches map[int64][]int64
-	// lastBatches has, by kept revision, the last batch since the kept revision before it. It is filled only if isUnmarked.
+	// lastBatches has, by kept revision, the last batch since the kept revision before it.
 	lastBatches map[int64]int64
 }
 
 // findUnrecordedMerge returns the revision of a commit that seems to have merged a branch and a directory, in either
 // direction, or zero.
-func (g *branchGraph) findUnrecordedMerge(base side, branch *tree.Tag, directory int64) int64 {
+func (g *branchGraph) findUnrecordedMerge(base side, branch, directory int64) int64 {
 	batches, err := inside.Of(g.db).UnmarkedBatches(base.revision)
 	g.Fail(err)
-	s := traceSearch{g, base.revision, branch.Target == nil, [2]int64{branch.Branch, directory}, batches, make(map[int64]int64)}
+	s := traceSearch{g, base.revision, [2]int64{branch, directory}, batches, make(map[int64]int64)}
 	for revision := range batches {
-		if s.isUnmarked {
-			s.lastBatches[s.keptFrom(revision)] = revision
-		}
+		kept := s.keptFrom(revision)
+		s.lastBatches[kept] = max(s.lastBatches[kept], revision)
 	}
 	if len(batches) == 0 || directory < 0 { // the batch itself has made a directory with a negative entity
 		return 0
@@ -92,14 +89,13 @@ func (s *traceSearch) traceAt(at string) int64 {
 		}
 	}
 	var changes [2]map[fieldValue][]int64
-	var now [2]map[string]string
 	for i := range versions {
-		changes[i], now[i] = s.changesIn(versions[i])
+		changes[i] = s.changesIn(versions[i])
 	}
 	for i, directory := range s.directories {
 		for change, revisions := range changes[i] {
 			ofOther := changes[1-i][change]
-			if len(ofOther) == 0 || !s.isUnmarked && now[0][change.field] == now[1][change.field] {
+			if len(ofOther) == 0 {
 				continue
 			}
 			found := slices.IndexFunc(revisions, func(r int64) bool { return r > ofOther[0] && s.mayBeMerge(r, directory) })
@@ -111,9 +107,10 @@ func (s *traceSearch) traceAt(at string) int64 {
 	return 0
 }
 
-// changesIn returns the revisions since the base that gave a path each value, and the path's last fields.
-func (s *traceSearch) changesIn(versions []stardust.PathVersion) (changes map[fieldValue][]int64, last map[string]string) {
-	changes = make(map[fieldValue][]int64)
+// changesIn returns the revisions since the base that gave a path each value.
+func (s *traceSearch) changesIn(versions []stardust.PathVersion) map[fieldValue][]int64 {
+	changes := make(map[fieldValue][]int64)
+	var last map[string]string
 	become := func(fields map[string]string, revision int64) {
 		for _, field := range slices.Concat(slices.Collect(maps.Keys(last)), slices.Collect(maps.Keys(fields))) {
 			if revision > s.since && fields[field] != last[field] {
@@ -132,7 +129,7 @@ func (s *traceSearch) changesIn(versions []stardust.PathVersion) (changes map[fi
 			become(nil, v.Until)
 		}
 	}
-	return changes, last
+	return changes
 }
 
 // mayBeMerge reports whether a commit may be an unmarked merge into a directory.

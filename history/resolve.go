@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,7 +22,7 @@ const Latest = "latest"
 //
 //   - a revision's number, which is returned without a look at the database;
 //   - [Latest];
-//   - a tag;
+//   - a tag. That of a branch stands for the base of the branch's next merge, also after a trial merge was discarded;
 //   - a time, such as 2026-12-26, "2026-12-26 14:30:05", 2026-12-26T14:30:05Z, yesterday, 36h or
 //     "2 days ago", for the last revision committed by then. A day, a minute or a second means
 //     its end. The argument now is the present, and its zone that of times without an offset.
@@ -41,8 +42,11 @@ func Resolve(db *stardust.DB, name string, now time.Time) (int64, error) {
 		return latest.Revision(), nil
 	}
 	revision, err := db.TagRevision(name)
+	if err == nil {
+		return revisionInEffect(db, name, revision)
+	}
 	if !errors.Is(err, stardust.StatusNotFound) {
-		return revision, err
+		return 0, err
 	}
 	when, err := parse.Time(name, now)
 	if errors.Is(err, parse.ErrTime) {
@@ -52,6 +56,17 @@ func Resolve(db *stardust.DB, name string, now time.Time) (int64, error) {
 		return 0, &stardust.Error{Status: stardust.StatusInvalidArgument, Message: fmt.Sprintf("%.255s %v", name, err)}
 	}
 	return db.RevisionAt(when)
+}
+
+// revisionInEffect returns the revision that a tag stands for, given the stored one.
+func revisionInEffect(db *stardust.DB, name string, stored int64) (int64, error) {
+	tags, err := inside.Of(db).StoredTags()
+	g := &branchGraph{ctx: context.Background(), db: db, revision: math.MaxInt64, now: treeLocator{db.Tree()}, tags: tags}
+	tag := g.inEffect(g.tagNamed(name))
+	if tag == nil {
+		return stored, err
+	}
+	return tag.Revision, g.Err
 }
 
 // Number returns the revision that a name stands for if it is a number, which takes no database.

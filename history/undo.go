@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -109,8 +110,8 @@ func (c *undoneCommit) plan(ctx context.Context, db *stardust.DB, o *UndoOptions
 	}
 	stored, errStored := inside.Of(db).TagsIn(now)
 	steps, errSteps := u.steps()
-	tags := tagUndo{c, u.restoredDirectories()}
-	movedBack, errTags := tags.movedBack(&branchGraph{now: treeLocator{now}, tags: stored})
+	tags := tagUndo{c, u.restoredDirectories(), len(steps) > 0}
+	movedBack, errTags := tags.movedBack(&branchGraph{ctx: ctx, db: db, revision: math.MaxInt64, now: treeLocator{now}, tags: stored})
 	err = cmp.Or(errStored, errSteps, errTags, u.Err)
 	switch {
 	case err != nil, len(steps) == 0 && len(movedBack) == 0:

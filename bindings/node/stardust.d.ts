@@ -284,7 +284,13 @@ export interface MergeOptions extends Abortable {
 }
 
 /** What a merge has changed. commit is 0 if it made none, and at is the revision of the source that it merged. */
-export type Merged = Outcome & { at: number };
+export type Merged = Outcome & {
+  at: number;
+  /** The files that the source has removed, and that stay because the target has renamed them or their directories. */
+  kept?: { path: string; removed: string }[];
+  /** The paths of skip at which neither side has anything. skip takes no patterns. */
+  unmatchedSkips?: string[];
+};
 
 export interface DeleteBranchOptions extends Abortable {
   /** Also discards unmerged changes. */

@@ -984,6 +984,9 @@ stardust_result stardust_batch_branch(stardust_batch batch, const char *from, co
  * Since version 1010, since may be left out, and options may be NULL.
  *
  * Returns commit and changes as stardust_db_take_back does, and the number of at.
+ * The result may also have unmatchedSkips, the paths of skip at which neither side has anything,
+ * and kept, the files that stay because into has renamed them, each with its path and the path
+ * that from has removed.
  * STARDUST_CONFLICT changed_since: nothing has changed, and the result's document has conflicts
  * (all relative paths) and details (each with path, and what source and target did).
  * STARDUST_CONFLICT no_base, catch_up: into cannot take the branch; the message says what to do.

@@ -31,8 +31,8 @@ were made in DEST meanwhile stay. Files are compared whole, and attributes one b
 The merge is one commit, which stardust undo takes back.
 
 If both sides have changed the same thing, merge changes nothing and lists every
-conflict. --skip keeps what DEST has at a path. To take another version, put it on both
-sides.
+conflict. --skip keeps what DEST has at a path, and takes no pattern. To take another
+version, put it on both sides.
 
 To catch up with DEST, branch it anew, and merge BRANCH into the new branch.`,
 		Example: `  stardust merge notes.stardust try essays --dry-run
@@ -49,6 +49,12 @@ To catch up with DEST, branch it anew, and merge BRANCH into the new branch.`,
 				merged, err := history.Merge(cmd.Context(), s.DB, m.source, m.target, m.MergeOptions)
 				if merged.Warning != "" {
 					e.Warn("warning: %s", merged.Warning)
+				}
+				for _, path := range merged.UnmatchedSkips {
+					e.Warn("warning: --skip %s matches nothing; it takes a whole path within %s, and no pattern", ui.Quote(path), ui.Quote(m.source))
+				}
+				for _, file := range merged.Kept {
+					e.Warn("warning: %s stays although %s was removed, because %s has renamed the file or its directory", ui.Quote(file.Path), ui.Quote(file.Removed), ui.Quote(m.target))
 				}
 				if status.HasCode(err, history.CodeCatchUp) {
 					return m.adviseOnCatchingUp(e, s, args[0])
@@ -78,7 +84,13 @@ func (m *mergeFlags) print(e *env, merged *history.Merged) error {
 		for i := range changes {
 			changes[i] = newDifference(&merged.Changes[i])
 		}
-		return e.PrintJSON(map[string]any{"commit": merged.Commit, "at": merged.At, "changes": changes})
+		return e.PrintJSON(struct {
+			At             int64              `json:"at"`
+			Changes        []*difference      `json:"changes"`
+			Commit         int64              `json:"commit"`
+			Kept           []history.KeptFile `json:"kept,omitempty"`
+			UnmatchedSkips []string           `json:"unmatchedSkips,omitempty"`
+		}{merged.At, changes, merged.Commit, merged.Kept, merged.UnmatchedSkips})
 	case len(merged.Changes) == 0 && merged.Commit == 0:
 		e.Printf("Nothing of %s is left to merge into %s.\n", source, target)
 	case m.DryRun:

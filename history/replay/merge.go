@@ -16,6 +16,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/treepath"
+	"github.com/stardustdb/stardust/internal/db/commit"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/inside"
 )
@@ -153,14 +154,26 @@ func (s *commitStep) reportSetAsideMerge(c *change, merge tree.MergeOf, branch s
 	s.addConflict(Conflict{Name: s.PathOf(in, c.entity), Reason: ReasonMerge, KeptAs: branch, OtherAt: target})
 }
 
-// markAsMerge makes the step's commit say which merges it repeats, since it may be replayed or undone in turn.
+// markAsMerge makes the step's commit say which merges it repeats, since it may be replayed or undone in turn. A Stepper
+// moves no tag, so it marks the tag of each merged branch as unclear instead.
 func (s *commitStep) markAsMerge(context.Context) error {
-	if !s.target.together || s.adjust != nil {
+	if !s.target.together {
 		return nil
 	}
 	for _, merge := range s.merges {
 		replayed := tree.MergeOf{Source: max(s.counterpart(merge.Source), 0), Target: max(s.counterpart(merge.Target), 0)}
-		inside.Of(s.target.batchForEdit()).AddMerge(replayed, !s.keepsToEntities)
+		if s.adjust == nil {
+			inside.Of(s.target.batchForEdit()).AddMerge(replayed, !s.keepsToEntities)
+			continue
+		}
+		tags, err := inside.Of(s.to).StoredTags()
+		s.Fail(err)
+		for _, tag := range tags {
+			if tag.Branch == replayed.Source && tag.Branch != 0 {
+				tag.Unclear = tree.ThisCommit
+				s.Fail(inside.Of(s.target.batchForEdit()).EditTag(commit.TagEdit{Name: tag.Name, New: &tag, IsMark: true}))
+			}
+		}
 	}
 	return nil
 }

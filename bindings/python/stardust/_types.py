@@ -248,16 +248,35 @@ class Outcome(TypedDict):
     changes: list[Difference]
 
 
-class Merged(Outcome):
+class KeptFile(TypedDict):
+    """A file that a merge's source has removed, and that stays because the target has renamed the file or its directory.
+
+    Attributes:
+        path: Its path in the target.
+        removed: The path that it had in the source.
+    """
+
+    path: str
+    removed: str
+
+
+class _Merged(Outcome):
+    at: int
+
+
+class Merged(_Merged, total=False):
     """What a merge has changed.
 
     Attributes:
         commit: The revision that it made, or 0 if it made none.
         changes: Its changes, in the order of their paths.
         at: The revision of the source that it merged.
+        kept: The files that stay although the source has removed them, if there are any.
+        unmatchedSkips: The paths of skip at which neither side has anything, if there are any. skip takes no patterns.
     """
 
-    at: int
+    kept: list[KeptFile]
+    unmatchedSkips: list[str]
 
 
 class Branch(TypedDict):

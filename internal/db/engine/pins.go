@@ -172,6 +172,9 @@ func (e *Engine) collectPins(v *catalog.View, now time.Time, detached *detachedR
 	}
 	for _, t := range tags {
 		pins = append(pins, retain.Pin{First: t.Revision, Last: t.Revision, Reason: "tag " + t.Name, Firm: true})
+		for _, f := range t.Fallbacks {
+			pins = append(pins, retain.Pin{First: f.Revision, Last: f.Revision, Reason: "base of a merge"})
+		}
 	}
 	bookmarks, err := e.Container.Bookmarks()
 	if err != nil {

@@ -28,6 +28,34 @@ type BranchRecord struct {
 	Base int64 `json:"base,omitempty"`
 	// Unclear, if not zero, is the last revision in which changes passed to or from the branch without a move of the tag.
 	Unclear int64 `json:"unclear,omitempty"`
+	// Fallbacks has the bases that merges into other branches have replaced, the newest first. They apply again if those
+	// branches are discarded.
+	Fallbacks []Fallback `json:"fallbacks,omitempty"`
+	// Undone, if not zero, is a merge that was undone after the branch's deletion. The tag exists only to tell a later undo
+	// of that deletion.
+	Undone int64 `json:"undone,omitempty"`
+}
+
+// Fallback is a former base of a branch: the directory Base at Revision. Until is the merge that has replaced it.
+type Fallback struct {
+	Revision int64  `json:"revision"`
+	Base     int64  `json:"base"`
+	Target   Target `json:"target"`
+	Until    int64  `json:"until"`
+}
+
+// Targets returns the record's target, if any, and those of its fallbacks. It first copies them, so that changes through
+// the result affect no other copy of the record.
+func (r *BranchRecord) Targets() (targets []*Target) {
+	if r.Target != nil {
+		r.Target = new(*r.Target)
+		targets = append(targets, r.Target)
+	}
+	r.Fallbacks = slices.Clone(r.Fallbacks)
+	for i := range r.Fallbacks {
+		targets = append(targets, &r.Fallbacks[i].Target)
+	}
+	return targets
 }
 
 // Origin is a directory as it was at a revision.
@@ -80,6 +108,13 @@ func (t *Tag) TakeBranchFrom(old *Tag) {
 	t.BranchRecord = BranchRecord{IsAutomatic: old.IsAutomatic, Created: old.Created, Origin: old.Origin}
 }
 
+// IsMovedFrom reports whether a tag has another base than its previous value. After a discarded trial, a merge can bring
+// the same revision to another target.
+func (t *Tag) IsMovedFrom(previous *Tag) bool {
+	hasTargets := t.Target != nil && previous.Target != nil
+	return t.Revision != previous.Revision || !t.IsAmended && hasTargets && t.Target.Directory != previous.Target.Directory
+}
+
 // Renumbered returns a deep copy of the tag in which two functions have replaced each entity and each revision. Neither
 // function is called with zero.
 func (t Tag) Renumbered(entity, revision func(int64) int64) Tag {
@@ -91,7 +126,7 @@ func (t Tag) Renumbered(entity, revision func(int64) int64) Tag {
 		}
 	}
 	replace(entity, &t.Branch, &t.Base)
-	replace(revision, &t.Revision, &t.Merged, &t.Unclear)
+	replace(revision, &t.Revision, &t.Merged, &t.Unclear, &t.Undone)
 	t.Altered = slices.Clone(t.Altered)
 	for i := range t.Altered {
 		replace(entity, &t.Altered[i])
@@ -110,13 +145,16 @@ func (t Tag) Renumbered(entity, revision func(int64) int64) Tag {
 			replace(revision, &target.Except[i][0], &target.Except[i][1])
 		}
 	}
-	if t.Target != nil {
-		t.Target = new(*t.Target)
-		renumber(t.Target)
-		t.Target.Former = slices.Clone(t.Target.Former)
-		for i := range t.Target.Former {
-			renumber(&t.Target.Former[i])
+	for _, target := range t.Targets() {
+		renumber(target)
+		target.Former = slices.Clone(target.Former)
+		for i := range target.Former {
+			renumber(&target.Former[i])
 		}
+	}
+	for i := range t.Fallbacks {
+		replace(entity, &t.Fallbacks[i].Base)
+		replace(revision, &t.Fallbacks[i].Revision, &t.Fallbacks[i].Until)
 	}
 	return t
 }
@@ -150,9 +188,14 @@ func FormerBases(v *catalog.View) (map[int64][]int64, error) {
 		}
 		err := v.AnnotationValues(TagPrefix+later.Name, func(row *catalog.AttributeRow) bool {
 			earlier, bad := parseTag(row)
-			isMoved := earlier.Branch != 0 && earlier.Revision != later.Revision && later.Target != nil
+			isMoved := earlier.Branch != 0 && later.IsMovedFrom(&earlier) && later.Target != nil
 			if isMoved && isKept(row.Until) && isKept(row.Until-1) && isKept(earlier.Revision) {
 				bases[row.Until] = append(bases[row.Until], earlier.Revision)
+				for _, f := range earlier.Fallbacks {
+					if isKept(f.Revision) {
+						bases[row.Until] = append(bases[row.Until], f.Revision)
+					}
+				}
 			}
 			later = earlier
 			return bad == nil
