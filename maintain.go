@@ -91,7 +91,8 @@ type CompactProgress struct{ Bytes, TotalBytes int64 }
 // CompactReport describes what a compaction did.
 type CompactReport struct {
 	// SizeBefore and SizeAfter are the file's size, StoredBefore and StoredAfter its
-	// disk usage, in bytes.
+	// disk usage, in bytes. On btrfs, the volume may gain that difference only after
+	// "btrfs filesystem defragment -czstd FILE", since btrfs frees only extents that are wholly unused.
 	SizeBefore, SizeAfter     int64
 	StoredBefore, StoredAfter int64
 	// FreeBytes is the free space within the file. It is held in holes, which use no

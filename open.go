@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/base/logqueue"
 	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/internal/base/system"
 	"github.com/stardustdb/stardust/internal/db/commit"
@@ -67,6 +69,7 @@ func Open(path string, options *Options) (*DB, error) {
 	}
 	db, err := open(path, o)
 	if err == nil && !o.ReadOnly {
+		db.warnOfLogOnAnotherMount()
 		db.applyFastCommits()
 	}
 	mayBeWorker := o.Shared || o.ReadOnly
@@ -77,6 +80,21 @@ func Open(path string, options *Options) (*DB, error) {
 		db.activeCalls.Go(func() { _ = db.Maintain(db.ctx, &MaintainOptions{Zone: time.Local}) }) // fails only if db is closed already
 	}
 	return db, err
+}
+
+// warnOfLogOnAnotherMount warns if the file is mounted without its directory, as by docker run -v FILE:FILE. Since that
+// mistake loses acknowledged commits, the warning goes to standard error unless the program is sure to read its log.
+func (db *DB) warnOfLogOnAnotherMount() {
+	const warning = "the database file is mounted without its directory, so its write-ahead log lies on another mount; " +
+		"if a container is removed before the database is closed, the latest commits are lost with it; mount the directory instead"
+	path, logger := db.initialEngine.Container.Path(), db.options.Logger
+	if !system.AreOnDifferentMounts(path, filepath.Dir(path)) {
+		return
+	}
+	logger.Warn(warning, "path", path)
+	if !logger.Enabled(db.ctx, slog.LevelWarn) || logqueue.Owns(logger) {
+		fmt.Fprintf(os.Stderr, "stardust: warning: %q: %s\n", path, warning)
+	}
 }
 
 // OpenTree is [Open] with the objects plugin enabled, and also returns the database's [Tree]. It is
@@ -194,6 +212,9 @@ func openError(path string, err error) error {
 		}
 	case errors.Is(err, container.ErrNotRecovered), errors.Is(err, container.ErrUnsupported):
 		e.Status = StatusUnavailable
+	case errors.Is(err, fs.ErrNotExist) && !leadsNowhere(path):
+		// A program may answer a missing database by restoring an old backup, so hide that something else is missing.
+		return &Error{Status: StatusIO, Message: fmt.Sprintf("the database exists, but cannot be opened: %v", err)}
 	case errors.Is(err, fs.ErrNotExist):
 		e.Status = StatusNotFound
 		e.Message = fmt.Sprintf("there is no database at %s", path)
@@ -209,6 +230,12 @@ func openError(path string, err error) error {
 		return asError(err)
 	}
 	return e
+}
+
+// leadsNowhere reports whether nothing exists at path, or at the end of its symbolic links.
+func leadsNowhere(path string) bool {
+	_, err := os.Stat(path)
+	return errors.Is(err, fs.ErrNotExist)
 }
 
 // isMissing reports whether nothing exists at path, not even a dangling symbolic link.
@@ -233,9 +260,9 @@ func openTemporary(path string, o Options) (*DB, error) {
 	if path != "" || o.ReadOnly || o.MustExist {
 		return nil, withOp(op, invalidArgumentError("a temporary database is new, so its path must be empty, and it can be neither read-only nor required to exist"))
 	}
-	dir, err := os.MkdirTemp("", temporaryPrefix)
+	dir, err := system.MkdirTemp(temporaryPrefix)
 	if err != nil {
-		return nil, withOp(op, &Error{Status: StatusIO, Message: "cannot make the directory of a temporary database", Err: err})
+		return nil, withOp(op, &Error{Status: StatusIO, Message: "cannot make a temporary database", Err: err})
 	}
 	removeAbandonedTemporaries(dir)
 	o.Temporary = false

@@ -10,6 +10,7 @@
 #     chromium; for the mount fuse3, sqlite3, git, vim and rsync; and for the C library gcc,
 #     g++, clang with its sanitizers, valgrind, pkg-config and python3 with pip; and mypy, where apt-get works
 #   - Debian's acl, attr, exfatprogs and exfat-fuse, for restores, and curl, for the tutorials
+#   - Debian's btrfs-progs and xfsprogs, for full volumes, and runsc, which is gVisor
 #   - Debian's strace, which counts flushes, umoci, which unpacks images, shellcheck, and systemd for the check of the unit in deploy/
 #   - Debian's borgbackup, with pyfuse3 for its mount, as a peer in the benchmarks
 #   - promtool out of Debian's prometheus, into bin/
@@ -111,6 +112,9 @@ packages() {
 	[ -x /usr/bin/setfacl ] || missing="$missing acl"
 	[ -x /usr/bin/setfattr ] || missing="$missing attr"
 	[ -x /sbin/mkfs.ext4 ] || missing="$missing e2fsprogs"
+	[ -x /sbin/mkfs.btrfs ] || missing="$missing btrfs-progs"
+	command -v runsc >/dev/null || missing="$missing runsc"
+	[ -x /sbin/mkfs.xfs ] || missing="$missing xfsprogs"
 	[ -x /usr/sbin/mkfs.exfat ] || missing="$missing exfatprogs"
 	[ -x /usr/sbin/mount.exfat-fuse ] || missing="$missing exfat-fuse"
 	[ -x /usr/bin/chromium ] || missing="$missing chromium fonts-dejavu-core"

@@ -43,6 +43,8 @@ func TestOnlyAFileThatWasReadTwiceComesFromMemory(t *testing.T) {
 		once, twice := noise.Bytes(1, size), noise.Bytes(2, size)
 		u.put("once", once)
 		u.put("twice", twice)
+		u.atRest() // which drops the copies that fast commits carry, and that would mend the damage
+		u.open(nil)
 		u.expectFile("once", once)
 		cached := access.Engine(u.DB).Payloads.CachedBytes()
 		if cached != 0 {

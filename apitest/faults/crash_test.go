@@ -383,6 +383,9 @@ func TestCrashImagesCatchAMissingSync(t *testing.T) {
 			if !wal && step.name == "upload of 0 bytes" {
 				continue // there are no chunks to make durable
 			}
+			if !wal && step.name == "upload of 5 bytes" && wantsFastCommits() {
+				continue // the log carries its content
+			}
 			if skipped == 0 {
 				t.Errorf("%s: no sync of its commit was recorded (log: %v)", step.name, wal)
 				continue

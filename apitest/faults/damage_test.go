@@ -128,7 +128,12 @@ func twoChunks(seed uint64) []byte {
 func TestWorkOnADamagedCatalogDestroysNoContent(t *testing.T) {
 	need.NoRace(t)
 	need.SlowUnderWine(t)
-	a := newArchive(t, 150)
+	a := newArchive(t, 110)
+	for _, spans := range a.spans {
+		if len(spans) > 0 && spans[0].Offset < pagesEnd(a.file) {
+			t.Fatal("the tables have more than one extent")
+		}
+	}
 	work := map[string]func(*stardust.DB){
 		"put":     func(db *stardust.DB) { _, _ = db.Tree().Put("/new", bytes.NewReader(noise.Bytes(0, 5000)), nil) },
 		"compact": func(db *stardust.DB) { _, _ = db.Compact(t.Context(), nil) },

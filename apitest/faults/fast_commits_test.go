@@ -27,13 +27,12 @@ import (
 	"github.com/stardustdb/stardust/internal/testing/plant"
 )
 
-// fastVariable gives the files of this package's helpers fast commits. Without it they have none, so that a test which
-// damages fresh content finds no copy of it.
-const fastVariable = "STARDUST_FAST_COMMITS"
+// slowVariable makes this package's helpers create files without fast commits, as earlier releases did.
+const slowVariable = "STARDUST_WITHOUT_FAST_COMMITS"
 
-func wantsFastCommits() bool { return os.Getenv(fastVariable) != "" }
+func wantsFastCommits() bool { return os.Getenv(slowVariable) == "" }
 
-// withWantedCommits makes options give a new file fast commits or none, as fastVariable says.
+// withWantedCommits makes options give a new file fast commits or none, as slowVariable says.
 func withWantedCommits(options *stardust.Options) *stardust.Options {
 	options.FastCommits = wantsFastCommits()
 	if !options.FastCommits {
@@ -42,31 +41,33 @@ func withWantedCommits(options *stardust.Options) *stardust.Options {
 	return options
 }
 
-func TestCrashesAndFailuresWithFastCommits(t *testing.T) {
+func TestCrashesAndFailuresWithoutFastCommits(t *testing.T) {
 	need.NoRace(t)
 	need.AlsoEncrypted(t)
-	t.Setenv(fastVariable, "1")
+	t.Setenv(slowVariable, "1")
 	t.Run("power cuts", TestEveryCrashImageHoldsWhatWasAcknowledged)
 	t.Run("failed operations", TestAfterAFailedOperationTheDatabaseGoesOn)
+	t.Run("a missing sync", TestCrashImagesCatchAMissingSync)
 	t.Run("kills", TestKilledProcessLosesNothingAcknowledged)
 }
 
-func TestSalvageWithFastCommits(t *testing.T) {
+func TestSalvageWithoutFastCommits(t *testing.T) {
 	need.NoRace(t)
-	t.Setenv(fastVariable, "1")
+	t.Setenv(slowVariable, "1")
 	t.Run("what is left", TestSalvageOfWhatIsLeft)
 	t.Run("nothing forgotten", TestSalvageBringsBackNothingThatWasForgotten)
 	t.Run("lost names", TestSalvageShowsWholePayloadsWhoseNamesAreLost)
 }
 
-func TestTheSweepsPassWithFastCommits(t *testing.T) {
+func TestTheSweepsPassWithoutFastCommits(t *testing.T) {
 	need.NoRace(t)
 	need.BeforeRelease(t)
 	need.Long(t)
-	t.Setenv(fastVariable, "1")
+	t.Setenv(slowVariable, "1")
 	t.Run("kills", TestNoOrderOfKillsDamagesADatabase)
 	t.Run("salvage", TestSimulationOfSalvage)
 	t.Run("salvage of each part", TestSalvageBringsBackWhatIsNotHit)
+	t.Run("processes that stay open", TestProcessesThatStayOpenAnswerAsANewOneDoes)
 	t.Run("retention", TestSimulationOfRetention)
 	t.Run("interruptions", TestAfterAnyInterruptionTheNextWriteWorks)
 	t.Run("encrypted interruptions", func(t *testing.T) {
@@ -77,7 +78,6 @@ func TestTheSweepsPassWithFastCommits(t *testing.T) {
 
 // withFastCommits runs a test with the option, in a plain file and in an encrypted one.
 func withFastCommits(t *testing.T, test func(*testing.T, *session)) {
-	t.Setenv(fastVariable, "1")
 	for name, encrypted := range map[string]string{"plain": "", "encrypted": "1"} {
 		t.Run(name, func(t *testing.T) {
 			t.Setenv(need.EncryptedVariable, encrypted)
@@ -283,8 +283,21 @@ func TestFastCommitsHideNoMissingLogAndNoShortFile(t *testing.T) {
 	})
 }
 
+func TestANewFileIsRefusedWithoutItsLogAfterAPowerCut(t *testing.T) {
+	withFastCommits(t, func(t *testing.T, s *session) {
+		var tape recorder
+		access.SetHook(&s.options, tape.hook)
+		s.do(t, stepOpen(), stepPut(1, 500), stepPut(2, 500))
+		copied := newSession(filepath.Join(need.FastDir(t), "db"))
+		kit.Must(t, image{main: tape.powerCut().main}.write(copied.path))
+		err := errors.Join(copied.open(), copied.close())
+		if failure, ok := errors.AsType[*stardust.Error](err); !ok || failure.Code != stardust.CodeLogMissing {
+			t.Errorf("the copy opens with %v", err)
+		}
+	})
+}
+
 func TestAnEraseLeavesNoCarriedCopy(t *testing.T) {
-	t.Setenv(fastVariable, "1")
 	u := newUser(t, nil)
 	for _, size := range []int{64, 3000, 12_000} {
 		secret := noise.Bytes(uint64(size), size)

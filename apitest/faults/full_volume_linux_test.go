@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -22,26 +23,44 @@ import (
 // What docs/retention.md asks a user to free on a disk that the database has filled, and on one that others have.
 const roomAfterTheDatabase, roomAfterOthers = 100 << 10, 250 << 10
 
+// roomOnBtrfs is what it asks for on btrfs, where overwriting needs room too.
+const roomOnBtrfs = 4 << 20
+
 // volume is a small file system with a database on it.
 type volume struct {
 	*testing.T
+	kind    string // of the file system
 	dir     string
 	options *stardust.Options
 	db      *stardust.DB
 	random  *rand.Rand
 	names   int
+	ballast []string // the files that leaveFree has made
 }
 
-func newVolume(t *testing.T, seed uint64, size int) *volume {
-	v := &volume{T: t, dir: t.TempDir(), options: withObjects(), random: rand.New(rand.NewPCG(seed, 2))}
-	kit.Must(t, syscall.Mount("tmpfs", v.dir, "tmpfs", 0, fmt.Sprint("size=", size)))
+// newVolume mounts a tmpfs, or an image of the file system that kind names.
+func newVolume(t *testing.T, seed uint64, kind string) *volume {
+	v := &volume{T: t, kind: kind, dir: t.TempDir(), options: withObjects(), random: rand.New(rand.NewPCG(seed, 2))}
+	if kind == "tmpfs" {
+		kit.Must(t, syscall.Mount("tmpfs", v.dir, "tmpfs", 0, "size=32m"))
+	} else {
+		image := filepath.Join(need.FastDir(t), "image")
+		v.run("truncate", "--size=300M", image) // the least that mkfs.xfs accepts
+		v.run("mkfs."+kind, "-q", image)
+		v.run("mount", "-o", "loop", image, v.dir)
+	}
 	t.Cleanup(func() {
 		if v.db != nil {
 			_ = v.db.Close() // the test has failed, or has closed it
 		}
-		_ = syscall.Unmount(v.dir, 0)
+		_ = syscall.Unmount(v.dir, syscall.MNT_DETACH)
 	})
 	return v
+}
+
+func (v *volume) run(command ...string) {
+	v.Helper()
+	kit.Run(v.T, exec.Command(command[0], command[1:]...))
 }
 
 func (v *volume) open() {
@@ -53,16 +72,40 @@ func (v *volume) open() {
 
 // space returns the volume's used and free bytes.
 func (v *volume) space() (used, free int64) {
+	if v.kind != "tmpfs" {
+		v.run("sync", "--file-system", v.dir)
+	}
 	var stat syscall.Statfs_t
 	kit.Must(v.T, syscall.Statfs(v.dir, &stat))
 	page := int64(os.Getpagesize())
-	return int64(stat.Blocks-stat.Bfree) * page, int64(stat.Bfree) * page
+	return int64(stat.Blocks-stat.Bfree) * page, int64(stat.Bavail) * page
 }
 
-// leaveFree resizes the volume, as if other programs had taken or freed space.
+// leaveFree takes or frees space, as other programs would. A tmpfs is resized. Another volume gets or loses whole
+// files, since btrfs frees nothing of a file that is merely shortened.
 func (v *volume) leaveFree(free int64) {
-	used, _ := v.space()
-	kit.Must(v.T, syscall.Mount("tmpfs", v.dir, "tmpfs", syscall.MS_REMOUNT, fmt.Sprint("size=", used+free)))
+	used, now := v.space()
+	if v.kind == "tmpfs" {
+		kit.Must(v.T, syscall.Mount("tmpfs", v.dir, "tmpfs", syscall.MS_REMOUNT, fmt.Sprint("size=", used+free)))
+		return
+	}
+	for ; now < free && len(v.ballast) > 0; _, now = v.space() {
+		last := len(v.ballast) - 1
+		kit.Must(v.T, os.Remove(v.ballast[last]))
+		v.ballast = v.ballast[:last]
+	}
+	for ; now > free; _, now = v.space() {
+		size := max((now-free)/2, min(now-free, 64<<10))
+		file, err := os.CreateTemp(v.dir, "ballast")
+		if err == nil {
+			v.ballast = append(v.ballast, file.Name())
+			err = errors.Join(syscall.Fallocate(int(file.Fd()), 0, 0, size), file.Close())
+		}
+		if errors.Is(err, syscall.ENOSPC) {
+			return // the file system keeps the rest for itself
+		}
+		kit.Must(v.T, err)
+	}
 }
 
 func isNoSpace(err error) bool {
@@ -141,18 +184,37 @@ func TestAFullVolumeIsFreedByTheStepsOfTheManual(t *testing.T) {
 	need.NoRace(t)
 	need.Long(t)
 	for seed := range need.Seeds(t, 8, 400) {
-		if !t.Run(fmt.Sprint(seed), func(t *testing.T) { fillAndFree(t, seed) }) {
+		if !t.Run(fmt.Sprint(seed), func(t *testing.T) { fillAndFree(t, seed, "tmpfs") }) {
 			return
 		}
 	}
 }
 
-func fillAndFree(t *testing.T, seed uint64) {
-	v := newVolume(t, seed, 32<<20)
+func TestAFullBtrfsOrXFSIsFreedByTheStepsOfTheManual(t *testing.T) {
+	need.BeforeRelease(t)
+	need.NoRace(t)
+	need.Long(t)
+	for _, kind := range []need.Thing{need.Btrfs, need.XFS} {
+		t.Run(string(kind), func(t *testing.T) {
+			need.Ask(t, kind)
+			for seed := range need.Seeds(t, 16, 200) {
+				if !t.Run(fmt.Sprint(seed), func(t *testing.T) { fillAndFree(t, seed, string(kind)) }) {
+					return
+				}
+			}
+		})
+	}
+}
+
+func fillAndFree(t *testing.T, seed uint64, kind string) {
+	v := newVolume(t, seed, kind)
 	toss := func() bool { return v.random.IntN(2) == 0 }
 	maintains, restarts, othersFill, erases := seed%2 == 0, toss(), toss(), toss()
-	v.options = sweepOptions(toss())
-	v.options.FastCommits = toss()
+	isEncrypted := toss()
+	if toss() {
+		t.Setenv(slowVariable, "1")
+	}
+	v.options = sweepOptions(isEncrypted)
 	t.Logf("maintains: %v, restarts: %v, others fill: %v, erases: %v", maintains, restarts, othersFill, erases)
 	v.open()
 	v.storeVideos()
@@ -165,13 +227,17 @@ func fillAndFree(t *testing.T, seed uint64) {
 	v.fill()
 	if restarts {
 		stop()
-		kit.Must(t, v.db.Close())
+		if err := v.db.Close(); kind != "btrfs" || !isNoSpace(err) { // there, the last checkpoint needs room too
+			kit.Must(t, err)
+		}
 	}
 	_, free := v.space()
 	hasReserve := maintains && !restarts
 	switch {
 	case hasReserve && othersFill:
 		v.leaveFree(0)
+	case !hasReserve && kind == "btrfs":
+		v.leaveFree(roomOnBtrfs)
 	case othersFill:
 		v.leaveFree(roomAfterOthers)
 	case !hasReserve:
@@ -185,6 +251,10 @@ func fillAndFree(t *testing.T, seed uint64) {
 	} else {
 		v.forgetVideos(othersFill)
 	}
+	if kind == "btrfs" {
+		v.run("btrfs", "filesystem", "defragment", "-czstd", filepath.Join(v.dir, "db"))
+		v.space()
+	}
 	if !v.write(1, videoSize, 0) {
 		t.Fatal("there is still no room")
 	}
@@ -194,7 +264,7 @@ func fillAndFree(t *testing.T, seed uint64) {
 func TestARefusedWriteGivesItsRoomBack(t *testing.T) {
 	need.Ask(t, need.Mount)
 	need.NoRace(t)
-	v := newVolume(t, 0, 32<<20)
+	v := newVolume(t, 0, "tmpfs")
 	v.open()
 	v.storeVideos()
 	v.write(1, 100, 0) // so that the videos leave holes
@@ -217,7 +287,7 @@ func TestARefusedWriteGivesItsRoomBack(t *testing.T) {
 func TestAForgetOnAFullVolumeTakesSmallerSteps(t *testing.T) {
 	need.Ask(t, need.Mount)
 	need.NoRace(t)
-	v := newVolume(t, 0, 32<<20)
+	v := newVolume(t, 0, "tmpfs")
 	v.open()
 	for range 150 {
 		v.write(1, 0, 30_000)

@@ -228,7 +228,7 @@ func TestAnOpenAfterAKillLeavesTheFreeSpaceForLater(t *testing.T) {
 	s := withManyChunks(t)
 	kit.Must(t, s.open())
 	defer s.close()
-	kept := noise.Bytes(2, 5000)
+	kept := noise.Bytes(2, 20_000) // too large to be carried by a fast commit
 	_, err := s.db.Tree().WriteFile("kept", kept, nil)
 	kit.Must(t, err)
 	named := lengthOf(t, s.path)
@@ -269,7 +269,7 @@ func TestAnOpenAfterAKillLeavesTheFreeSpaceForLater(t *testing.T) {
 		// The newest rows then name the free space at the beginning, and an older one the file's end.
 		kit.Must(t, access.Engine(s.db).Heap.Learn())
 		for i := range 100 { // without names, so that the tables need no new extent at the file's end
-			_, err := store(s.db, noise.Bytes(uint64(10+i), 100))
+			_, err := store(s.db, []byte{0xff, byte(i)})
 			kit.Must(t, err)
 		}
 		if lengthOf(t, s.path) != named {

@@ -39,7 +39,10 @@ func crashedWithRot(t *testing.T, noted bool) (im image, acked *ledger) {
 		t.Fatal(err)
 	}
 	_, err := s.db.Tree().Put("rotten", strings.NewReader(rotten), nil)
-	if err := errors.Join(err, acked.put(s.db), acked.put(s.db)); err != nil {
+	if err := errors.Join(err, s.close(), s.open()); err != nil { // old content has no carried copy
+		t.Fatal(err)
+	}
+	if err := errors.Join(acked.put(s.db), acked.put(s.db)); err != nil {
 		t.Fatal(err)
 	}
 	if noted {
@@ -98,6 +101,7 @@ func TestOldDamageAndACrashLockNobodyOut(t *testing.T) {
 }
 
 func TestATornCopyOpensToBeHealed(t *testing.T) {
+	t.Setenv(slowVariable, "1") // a fast commit has its content in the log
 	im, acked := crashedWithRot(t, false)
 	last := acked.acked[1]
 	im.main = bytes.Replace(im.main, []byte("uhis content"), []byte("this content"), 1)

@@ -181,9 +181,8 @@ func TestProcessesThatStayOpenAreRightAfterEveryInterruption(t *testing.T) {
 func sweepBeforeWitnesses(t *testing.T, isWhole bool) {
 	need.NotOnWindows(t, need.NoGuests)
 	jobs := []string{"compact", "erase", "forget", "heal", "index", "close"}
-	for variant, name := range []string{"plain", "encrypted, with fast commits and without holes"} {
+	for variant, name := range []string{"plain", "encrypted, without holes"} {
 		options := sweepOptions(variant == 1)
-		options.FastCommits = options.FastCommits || variant == 1
 		file := witnessedFile(t, options)
 		for i, job := range jobs {
 			if i%2 == variant || isWhole && longTests() {

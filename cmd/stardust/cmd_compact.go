@@ -9,6 +9,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/base/system"
 )
 
 func newCompactCommand(e *env) *cobra.Command {
@@ -20,7 +21,8 @@ func newCompactCommand(e *env) *cobra.Command {
 Others can keep reading. Free space at the end is truncated, and the rest becomes
 holes, which reduce disk usage but not file length (du shows this, ls does not).
 Copies made with cp or rsync --sparse keep the holes. On file systems without holes,
-only the end is freed. A backup contains no free space.
+only the end is freed. On btrfs, the volume may gain the space only after
+btrfs filesystem defragment -czstd FILE. A backup contains no free space.
 
 It is safe to interrupt compact and run it again. It exits with 1 if a reader keeps
 it from erasing something that was forgotten. Run it again when that reader has ended.
@@ -70,7 +72,12 @@ func runCompact(ctx context.Context, s *open.Session, e *env, asJSON bool) error
 	if err != nil {
 		return ui.Stopped(ctx, err, "the space freed so far stays free; compact again for the rest")
 	}
-	if err := printCompacted(e, report, asJSON); err != nil || !report.Unerased {
+	err = printCompacted(e, report, asJSON)
+	if report.StoredAfter < report.StoredBefore && system.IsBtrfs(s.File) {
+		e.Notice("btrfs frees an extent only when all of it is unused, so the volume may have gained less; "+
+			"to free the rest, rewrite the file with: btrfs filesystem defragment -czstd %s", ui.ShellWord(s.File))
+	}
+	if err != nil || !report.Unerased {
 		return err
 	}
 	return errors.New("some forgotten content or names are not erased yet, since a reader is using the database; run compact again when it has ended")

@@ -7,6 +7,9 @@ import "os"
 // Windows fails reads and writes of a locked byte. All methods may be called concurrently.
 type ByteLocks struct{ byteLocks }
 
+// OldGVisorAdvice names the one sandbox whose locks are known to be unfit for a database, and the remedy.
+const OldGVisorAdvice = "older versions of gVisor, such as Debian's; upgrade runsc, or use another container runtime"
+
 // Range is the bytes from First to Last.
 type Range struct{ First, Last int64 }
 

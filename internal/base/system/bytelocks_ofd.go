@@ -56,7 +56,7 @@ type noLocksError struct{ cause error }
 
 func (e *noLocksError) Error() string {
 	return "this file system cannot lock files as a database needs (" + e.cause.Error() + "), which is so on SMB shares under macOS, " +
-		"and on NFS without its lock service; keep the database on a local disk"
+		"and on NFS without its lock service; keep the database on a local disk. A local disk lacks them only under " + OldGVisorAdvice
 }
 
 func (e *noLocksError) Unwrap() []error { return []error{e.cause, errors.ErrUnsupported} }

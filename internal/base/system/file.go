@@ -1,9 +1,9 @@
 package system
 
 import (
-	"cmp"
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -60,7 +60,35 @@ func CreateTemp(dir, prefix string) (*os.File, error) {
 // CreateNameless makes a private file that ends when it is closed or its process dies. Windows lists
 // it until then, under a name that begins with the prefix. An empty dir means the temporary directory.
 func CreateNameless(dir, prefix string) (*os.File, error) {
-	return createNameless(cmp.Or(dir, os.TempDir()), prefix)
+	if dir != "" && dir != os.TempDir() {
+		return createNameless(dir, prefix)
+	}
+	f, err := createNameless(os.TempDir(), prefix)
+	return f, explainTempDir(err)
+}
+
+// MkdirTemp makes a private directory in the temporary directory. Its name begins with a prefix.
+func MkdirTemp(prefix string) (string, error) {
+	dir, err := os.MkdirTemp("", prefix)
+	return dir, explainTempDir(err)
+}
+
+// explainTempDir adds the remedy to an error of the temporary directory; nil stays nil. The result never matches
+// fs.ErrNotExist, which callers would take for a missing database.
+func explainTempDir(err error) error {
+	if err == nil {
+		return nil
+	}
+	variable := "TMPDIR"
+	if Windows {
+		variable = "TMP"
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		err = errors.New("it does not exist")
+	} else if failed, ok := errors.AsType[*fs.PathError](err); ok {
+		err = failed.Err
+	}
+	return fmt.Errorf("cannot use the temporary directory %s: %w; name a writable one with %s", os.TempDir(), err, variable)
 }
 
 func randomPath(dir, prefix string) string { return filepath.Join(dir, prefix+rand.Text()) }

@@ -80,7 +80,7 @@ func Open(c *container.Container, o Options) (*Engine, error) {
 		Pragmas:      container.Pragmas(),
 		Terms:        tree.Terms,
 		BeforeCreate: c.Begin, OnCreate: setCompression(cmp.Or(o.Compression, defaultCompression)), CreatesFastCommits: !o.WithoutFastCommits,
-		LastDamagedPage: c.LastPageDamage, TakeShortage: c.TakeShortage, CheckStillAtPath: c.CheckStillAtPath,
+		LastDamagedPage: c.LastPageDamage, TakeShortage: c.TakeShortage, CheckStillAtPath: c.CheckStillAtPath, CheckLocks: c.CheckLocks,
 		CommitStamp: c.CommitStamp, EraseFailedCommit: c.EraseFailedCommit, OnUpgrade: o.Upgraded, ChunkRecords: heapRecords{f.Heap},
 	})
 	if err != nil {
@@ -136,7 +136,6 @@ func (e *Engine) start(ctx context.Context) error {
 	if err := e.Container.Begin(); err != nil {
 		return err
 	}
-	e.Container.SetSyncFirstWALPosition(e.Catalog.HasFastCommits())
 	e.dropFastCommitCopies()
 	if err := e.applyCompression(ctx, compression); err != nil {
 		return err

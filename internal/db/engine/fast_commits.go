@@ -40,7 +40,6 @@ func (e *Engine) switchFastCommits(ctx context.Context, on bool) error {
 	defer e.fastCommitsMu.Unlock()
 	defer e.Container.AdmitEarlierReleases()
 	return e.Queue.WriteLocal(ctx, false, func(tx *catalog.Tx) error {
-		tx.OnCommit(func() { e.Container.SetSyncFirstWALPosition(on) })
 		err := e.Catalog.SetFastCommits(tx, on)
 		if err == nil && on {
 			err = e.Container.ExcludeEarlierReleases()

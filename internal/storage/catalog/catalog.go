@@ -35,13 +35,17 @@ type Options struct {
 	// CheckStillAtPath, if not nil, returns an error if the database file is missing from its path. That error explains
 	// a failed write or open better than SQLite's error does.
 	CheckStillAtPath func() error
+	// CheckLocks, if not nil, returns an error if the kernel's locks are unfit for SQLite. That error explains a failed
+	// wait for a lock.
+	CheckLocks func() error
 	// CommitStamp returns the file's current CommitStamp, and whether it is known. A read-only catalog needs it for
 	// [Catalog.WithLookup], to detect commits by other processes.
 	CommitStamp func() (CommitStamp, bool)
 	// BeforeCreate, if not nil, is called before the tables of a new file are created.
 	BeforeCreate func() error
 	// EraseFailedCommit, if not nil, is called with the write connection after a failed transaction that may have
-	// reached SQLite's WAL. If it returns nil, the failed transaction can never take effect.
+	// reached SQLite's WAL, or with nil if that connection is of no more use. If it returns nil, the failed transaction
+	// can never take effect.
 	EraseFailedCommit func(*sqlite3.Conn) error
 	// OnUpgrade, if not nil, is called after a commit has raised the schema version.
 	OnUpgrade func(from, to int)
@@ -128,7 +132,7 @@ func (c *Catalog) initSchema() error {
 			}
 		}
 		return c.Write(context.Background(), func(t *Tx) error {
-			err := translateError(t.conn.sqlite.Exec(schema + removedTable + digestPrefixIndexes + upgradeToVersion6 + createAttributeIndex + setCompactOwnersVersion))
+			err := t.conn.execAll(schema + removedTable + digestPrefixIndexes + upgradeToVersion6 + createAttributeIndex + setCompactOwnersVersion)
 			if err == nil && c.options.CreatesFastCommits {
 				err = c.createWithFastCommits(t)
 			}
@@ -211,9 +215,16 @@ func (c *Catalog) connect(readOnly bool) (*conn, error) {
 		pragmas = append(slices.Clip(pragmas), `PRAGMA query_only = ON`)
 	}
 	for _, pragma := range pragmas {
-		err := retryWhileWALIndexChanges(func() error { return sq.Exec(pragma) })
+		err := made.call(func() error {
+			return retryWhileWALIndexChanges(func() error { return sq.Exec(pragma) })
+		})
+		if errors.Is(err, sqlite3.PROTOCOL) && c.options.CheckLocks != nil {
+			if unfit := c.options.CheckLocks(); unfit != nil {
+				return nil, errors.Join(unfit, made.close())
+			}
+		}
 		if err != nil {
-			return nil, errors.Join(made.translateError(fmt.Errorf("%s: %w", pragma, err)), sq.Close())
+			return nil, errors.Join(made.translateError(fmt.Errorf("%s: %w", pragma, err)), made.close())
 		}
 	}
 	return made, nil
@@ -260,13 +271,16 @@ func (v *View) inSnapshot(fn func(*View) error) error {
 // endSnapshot ends a read transaction. It returns err, the result of the reads, joined with any error from ending
 // the transaction.
 func (v *View) endSnapshot(err error) error {
+	if v.conn.hasFaulted() {
+		return cmp.Or(err, v.conn.failure)
+	}
 	if v.conn.sqlite.GetAutocommit() {
 		return err // SQLite has ended the transaction, as it may after a disk error
 	}
 	// Nothing was written, so a failed COMMIT loses nothing. But the connection must not return to the pool with an
 	// open transaction.
 	if end := v.conn.exec(`COMMIT`); end != nil {
-		err = errors.Join(err, end, translateError(v.conn.sqlite.Exec(`ROLLBACK`)))
+		err = errors.Join(err, end, v.conn.execAll(`ROLLBACK`))
 	}
 	return err
 }
@@ -337,9 +351,9 @@ func (c *Catalog) transact(conn *conn, fn func(*Tx) error) error {
 		}
 	}
 	conn.inserts = insertQueue{} // rows still wait only if the Tx has failed
-	if !conn.sqlite.GetAutocommit() {
-		if undo := conn.sqlite.Exec(`ROLLBACK`); undo != nil {
-			err = errors.Join(err, translateError(undo))
+	if !conn.hasFaulted() && !conn.sqlite.GetAutocommit() {
+		if undo := conn.execAll(`ROLLBACK`); undo != nil {
+			err = errors.Join(err, undo)
 		}
 	}
 	if err != nil && (commits || errors.Is(err, ErrFull)) {
@@ -354,7 +368,11 @@ func (c *Catalog) eraseFailedCommit(conn *conn, cause error) error {
 	if c.options.EraseFailedCommit == nil {
 		return cause
 	}
-	if err := c.options.EraseFailedCommit(conn.sqlite); err != nil {
+	usable := conn.sqlite
+	if conn.hasFaulted() {
+		usable = nil
+	}
+	if err := c.options.EraseFailedCommit(usable); err != nil {
 		return fmt.Errorf("%w; %w", cause, err)
 	}
 	return cause
@@ -366,7 +384,7 @@ func (c *Catalog) commit(t *Tx) error {
 		c.cache.setPendingInvalidation(t.cacheInvalidation)
 		defer c.cache.setPendingInvalidation(invalidation{})
 	}
-	err := t.conn.exec(`COMMIT`)
+	err := c.execCommit(t.conn)
 	if err == nil && t.hasTotals && !t.cacheInvalidation.all {
 		t.conn.lastCounters = new(t.counters)
 	}

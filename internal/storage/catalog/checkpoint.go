@@ -39,7 +39,7 @@ type walLimiter struct {
 // pauseIfWALIsLong pauses the writer to let SQLite reset its WAL, if overlapping reads have made the WAL long. It is
 // called before each Tx. It ignores errors, and leaves it to the Tx to report them.
 func (w *walLimiter) pauseIfWALIsLong(ctx context.Context, c *conn) {
-	frames, copied, err := c.sqlite.WALCheckpoint("main", sqlite3.CHECKPOINT_NOOP)
+	frames, copied, err := c.checkpoint(sqlite3.CHECKPOINT_NOOP)
 	if err != nil || frames < autoCheckpointFrames || copied < w.checkpointedFrames {
 		*w = walLimiter{}
 		return
@@ -58,6 +58,15 @@ func (w *walLimiter) pauseIfWALIsLong(ctx context.Context, c *conn) {
 	}
 }
 
+// checkpoint runs a checkpoint, and returns how many frames the WAL has and how many of them are in the main database.
+func (c *conn) checkpoint(mode sqlite3.CheckpointMode) (frames, copied int, err error) {
+	err = c.call(func() (err error) {
+		frames, copied, err = c.sqlite.WALCheckpoint("main", mode)
+		return err
+	})
+	return frames, copied, err
+}
+
 // drainWAL repeats a checkpoint on the write connection until no read uses the WAL, and reports whether that
 // happened within timeout. It polls, because SQLite's own busy wait is for a single lock, which overlapping reads
 // can share forever.
@@ -67,7 +76,7 @@ func (c *conn) drainWAL(ctx context.Context, mode sqlite3.CheckpointMode, timeou
 	}
 	defer func() { err = errors.Join(err, translateError(c.sqlite.BusyTimeout(busyTimeout))) }()
 	for range timeout / checkpointPollInterval {
-		_, _, err := c.sqlite.WALCheckpoint("main", mode)
+		_, _, err := c.checkpoint(mode)
 		if !errors.Is(err, sqlite3.BUSY) {
 			return err == nil, c.translateError(err)
 		}
@@ -102,7 +111,7 @@ func (c *Catalog) awaitOldReads(ctx context.Context) (ended bool, _ error) {
 	first := 0 // the WAL's length in frames when the wait began
 	for range checkpointTimeout / checkpointPollInterval {
 		err := c.withWriter(ctx, func(got *conn) error {
-			frames, copied, err := got.sqlite.WALCheckpoint("main", sqlite3.CHECKPOINT_PASSIVE)
+			frames, copied, err := got.checkpoint(sqlite3.CHECKPOINT_PASSIVE)
 			first = cmp.Or(first, frames)
 			// WithEmptyWAL reports a checkpoint error; a shorter WAL has been reset.
 			ended = err != nil || copied >= first || frames < first

@@ -5,13 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime/debug"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/ncruces/go-sqlite3"
-
-	"github.com/stardustdb/stardust/internal/base/status"
 )
 
 // conn is a SQLite connection with its prepared statements, used by one
@@ -40,24 +38,8 @@ type conn struct {
 	foundAttributeIndex bool
 	// foundElementDamage is true once a write has met damage in the element index.
 	foundElementDamage bool
-	// outOfMemory, if not nil, fails every statement until the pool has replaced the connection; see recoverOutOfMemory.
-	outOfMemory error
-}
-
-// recoverOutOfMemory turns the panic by which SQLite's driver reports a lack of memory into *err. It must be deferred.
-// The panic may have left SQLite in the middle of a statement, so the connection is not used again.
-func (c *conn) recoverOutOfMemory(err *error) {
-	cause := recover()
-	if cause == nil {
-		return
-	}
-	failure, isError := cause.(error)
-	isOutOfMemory := isError && (errors.Is(failure, syscall.ENOMEM) || failure.Error() == "sqlite3: out of memory") // the driver does not export its error
-	if !isOutOfMemory {
-		panic(cause)
-	}
-	c.outOfMemory = &status.Error{Status: status.OutOfMemory, Message: "a value is too large for SQLite's memory, or the system has none left", Err: failure}
-	*err = c.outOfMemory
+	// failure, if not nil, fails every statement until the pool has replaced the connection; see conn_failure.go.
+	failure error
 }
 
 // translateError classifies a SQLite error like the package-level translateError. Where SQLite reports only an I/O
@@ -93,8 +75,8 @@ func (c *conn) stmt(query string) (*sqlite3.Stmt, error) {
 
 // prepare is stmt for the statements that insert the waiting rows.
 func (c *conn) prepare(query string) (*sqlite3.Stmt, error) {
-	if c.outOfMemory != nil {
-		return nil, c.outOfMemory
+	if c.failure != nil {
+		return nil, c.failure
 	}
 	if s, ok := c.stmts[query]; ok {
 		return s, nil
@@ -114,7 +96,7 @@ func (c *conn) prepare(query string) (*sqlite3.Stmt, error) {
 // exec runs a query that returns no rows. Its arguments are int64, []byte or
 // nil.
 func (c *conn) exec(query string, args ...any) (err error) {
-	defer c.recoverOutOfMemory(&err)
+	defer c.recoverFailure(&err, debug.SetPanicOnFault(true))
 	s, err := c.stmt(query)
 	if err != nil {
 		return err
@@ -129,7 +111,7 @@ func (c *conn) exec(query string, args ...any) (err error) {
 // query runs a query and calls row for every row until it returns false or an
 // error. The row's blobs are valid only within the call.
 func (c *conn) query(query string, row func(s *sqlite3.Stmt) (bool, error), args ...any) (err error) {
-	defer c.recoverOutOfMemory(&err)
+	defer c.recoverFailure(&err, debug.SetPanicOnFault(true))
 	s, err := c.stmt(query)
 	if err != nil {
 		return err
@@ -221,31 +203,28 @@ func bind(s *sqlite3.Stmt, args []any) error {
 // its latest commits. Errors are ignored: the code that owns the file detects and reports a WAL that remains.
 func (c *conn) truncateWAL() {
 	if c.sqlite.BusyTimeout(0) == nil { // do not wait: a reader in another process may use the WAL for a long time
-		_, _, _ = c.sqlite.WALCheckpoint("main", sqlite3.CHECKPOINT_TRUNCATE)
+		_, _, _ = c.checkpoint(sqlite3.CHECKPOINT_TRUNCATE)
 	}
 }
 
-func (c *conn) close() (err error) {
-	defer c.recoverOutOfMemory(&err)
+func (c *conn) close() error {
 	for _, s := range c.stmts {
-		_ = c.closeStatement(s) // SQLite only repeats the error of the statement's last run
+		_ = c.call(s.Close) // SQLite only repeats the error of the statement's last run
 	}
-	return translateError(c.sqlite.Close())
+	err := c.call(c.sqlite.Close)
+	if c.hasFaulted() {
+		err = c.sqlite.Close() // the driver notices the interrupted call, and closes the files without running SQLite
+	}
+	return translateError(err)
 }
 
-// closeStatement does not panic for a statement that ran out of memory, so that the connection can close afterward.
-func (c *conn) closeStatement(s *sqlite3.Stmt) (err error) {
-	defer c.recoverOutOfMemory(&err)
-	return s.Close()
-}
-
-func (c *conn) execAll(statements ...string) (err error) {
-	defer c.recoverOutOfMemory(&err)
+// execAll runs statements that are not worth preparing, after the rows that wait to be inserted.
+func (c *conn) execAll(statements ...string) error {
 	if err := c.insertWaitingRows(); err != nil {
 		return err
 	}
 	for _, s := range statements {
-		if err := c.sqlite.Exec(s); err != nil {
+		if err := c.call(func() error { return c.sqlite.Exec(s) }); err != nil {
 			return c.translateError(err)
 		}
 	}
@@ -302,7 +281,11 @@ func (p *pool) borrow(ctx context.Context) (*conn, error) {
 			return nil, ctx.Err()
 		}
 	}
-	if got := p.takeIdle(); got != nil {
+	got := p.takeIdle()
+	if got != nil && got.failure != nil {
+		got = p.replace(got)
+	}
+	if got != nil {
 		return got, nil
 	}
 	made, err := p.connect()
@@ -323,6 +306,9 @@ func (p *pool) borrowIdle() *conn {
 	got := p.takeIdle()
 	if got == nil {
 		<-p.inUse
+	} else if got.failure != nil {
+		p.giveBack(got)
+		return nil
 	}
 	return got
 }
@@ -339,7 +325,7 @@ func (p *pool) takeIdle() *conn {
 }
 
 func (p *pool) giveBack(c *conn) {
-	if c.outOfMemory != nil {
+	if c.failure != nil {
 		c = p.replace(c)
 	}
 	p.mu.Lock()
@@ -351,6 +337,9 @@ func (p *pool) giveBack(c *conn) {
 // replace returns a new connection for one that is of no more use, or the old one if none can be opened. The old one
 // closes last, since SQLite removes its shared memory with its last connection.
 func (p *pool) replace(old *conn) *conn {
+	if old.hasFaulted() {
+		old.releaseIndexLocks()
+	}
 	made, err := p.connect()
 	if err != nil {
 		return old

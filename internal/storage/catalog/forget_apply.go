@@ -140,7 +140,7 @@ func (t *Tx) purgeEntity(entity int64) error {
 // SetGaps records which revisions were forgotten, and raises the tables to
 // compressionVersion.
 func (t *Tx) SetGaps(gaps Gaps) error {
-	if err := translateError(t.conn.sqlite.Exec(forgottenTable)); err != nil {
+	if err := t.conn.execAll(forgottenTable); err != nil {
 		return err
 	}
 	if err := t.upgradeForCompression(); err != nil {

@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"runtime/debug"
 	"strings"
 
 	"github.com/ncruces/go-sqlite3"
@@ -101,7 +102,7 @@ func (c *conn) insertRows(w *waitingRows, query string, rows int) {
 }
 
 func (c *conn) execWith(query string, values []waitingValue, blobs []byte) (err error) {
-	defer c.recoverOutOfMemory(&err)
+	defer c.recoverFailure(&err, debug.SetPanicOnFault(true))
 	s, err := c.prepare(query)
 	if err != nil {
 		return err

@@ -94,7 +94,7 @@ func (t *Tx) MakePartial(keep string) error {
 	if err := t.upgradeToCompactAttributes(); err != nil {
 		return err
 	}
-	if err := translateError(t.conn.sqlite.Exec(locationTable)); err != nil {
+	if err := t.conn.execAll(locationTable); err != nil {
 		return err
 	}
 	if err := t.SetSetting(SettingKeepLocal, keep); err != nil {

@@ -122,7 +122,7 @@ func (x *lookupConn) applyPending() {
 	if x.conn != nil && x.mustEndSnapshot && (&View{x.conn, LatestRevision}).endSnapshot(nil) != nil {
 		x.mustClose = true
 	}
-	if x.conn != nil && (x.mustClose || x.conn.outOfMemory != nil) {
+	if x.conn != nil && (x.mustClose || x.conn.failure != nil) {
 		_ = x.conn.close() // the connection has only read
 		x.conn = nil
 	}

@@ -187,14 +187,14 @@ func (v *View) Origin() (o Origin, found bool, err error) {
 
 // SetOrigin records which database the tables replicate.
 func (t *Tx) SetOrigin(o Origin) error {
-	err := t.conn.sqlite.Exec(`CREATE TABLE IF NOT EXISTS origin(
+	err := t.conn.execAll(`CREATE TABLE IF NOT EXISTS origin(
 		id       INTEGER PRIMARY KEY,
 		url      BLOB NOT NULL,
 		identity BLOB NOT NULL,
 		crc      INTEGER NOT NULL
 	) STRICT`)
 	if err != nil {
-		return translateError(err)
+		return err
 	}
 	return t.conn.exec(`INSERT OR REPLACE INTO origin(id, url, identity, crc) VALUES(1, ?, ?, ?)`,
 		[]byte(o.URL), o.Identity[:], o.checksum().sum())
@@ -251,14 +251,14 @@ func liveReplicaTriggerSQL(format string) (statements string) {
 // this.
 func (t *Tx) MakeLiveReplica() error {
 	t.OnCommit(func() { t.isLiveReplica.Store(true) })
-	return translateError(t.conn.sqlite.Exec(liveReplicaTriggerSQL(`CREATE TRIGGER IF NOT EXISTS live_%[1]s BEFORE INSERT ON %[1]s BEGIN
-		SELECT RAISE(ABORT, 'this file belongs to stardust replicate --live, and only release 0.7 or later can write to it'); END;`)))
+	return t.conn.execAll(liveReplicaTriggerSQL(`CREATE TRIGGER IF NOT EXISTS live_%[1]s BEFORE INSERT ON %[1]s BEGIN
+		SELECT RAISE(ABORT, 'this file belongs to stardust replicate --live, and only release 0.7 or later can write to it'); END;`))
 }
 
 // dropLiveReplicaTriggers drops the triggers that mark the file as belonging to replicate --live.
 func (t *Tx) dropLiveReplicaTriggers() error {
 	t.OnCommit(func() { t.isLiveReplica.Store(false) })
-	return translateError(t.conn.sqlite.Exec(liveReplicaTriggerSQL(`DROP TRIGGER IF EXISTS live_%s;`)))
+	return t.conn.execAll(liveReplicaTriggerSQL(`DROP TRIGGER IF EXISTS live_%s;`))
 }
 
 // IsLiveReplica reports whether the file belongs to replicate --live. A read-only catalog reports the state at the time

@@ -59,12 +59,11 @@ func (t *Tx) SetSetting(name, value string) error {
 }
 
 func (t *Tx) createSettingTable() error {
-	err := t.conn.sqlite.Exec(`CREATE TABLE IF NOT EXISTS setting(
+	return t.conn.execAll(`CREATE TABLE IF NOT EXISTS setting(
 		name  BLOB PRIMARY KEY,
 		value BLOB NOT NULL,
 		crc   INTEGER NOT NULL
 	) STRICT, WITHOUT ROWID`)
-	return translateError(err)
 }
 
 // putSetting stores a setting. Unlike SetSetting, it requires that the setting table exists.

@@ -192,5 +192,5 @@ func (v *View) NewestChunks(fn func(*Chunk) bool) error {
 
 // CopyTo copies all tables in the view's snapshot to the SQLite database at dsn, replacing that database's content.
 func (v *View) CopyTo(dsn string) error {
-	return translateError(v.conn.sqlite.Backup("main", dsn))
+	return translateError(v.conn.call(func() error { return v.conn.sqlite.Backup("main", dsn) }))
 }

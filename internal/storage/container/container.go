@@ -62,7 +62,6 @@ type Container struct {
 	controlNeedsWrite  bool          // the control records on disk may be out of date, as after a failed write
 	// trailerControlOff is the file offset of the trailer's control record. It is zero in a file of version 1.
 	trailerControlOff atomic.Int64
-	syncsFirstCommit  atomic.Bool // set by SetSyncFirstWALPosition
 
 	// lastCommitFrames is the number of WAL frames up to the end of the last commit written, even if the WAL index
 	// does not have that commit.

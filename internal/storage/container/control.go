@@ -193,7 +193,8 @@ func (c *Container) endWAL() error {
 
 // recordDurableCommit stores the WAL position m in the head control record. It is called after a commit is synced
 // and before it is acknowledged. If a power cut loses this update, the record merely understates the WAL's length,
-// which is harmless. So the update is normally not synced, and a failure to write it is only logged.
+// which is harmless, so a failure to write it is only logged. Only the update for a WAL's first commit is synced:
+// without it, nothing would show after a power cut that a missing WAL had any commits.
 func (c *Container) recordDurableCommit(m walPosition) {
 	c.controlMu.Lock()
 	defer c.controlMu.Unlock()
@@ -203,18 +204,13 @@ func (c *Container) recordDurableCommit(m walPosition) {
 	first := c.control.wal.frames == 0
 	c.control.wal.frames, c.control.wal.checksum = m.frames, m.checksum
 	err := c.writeControlAt(headControlOff)
-	if err == nil && first && c.syncsFirstCommit.Load() {
+	if err == nil && first {
 		err = c.disk.sync(SyncWALStart)
 	}
 	if err != nil {
 		c.logger.Warn("cannot record last commit marker", "path", c.path, "error", err)
 	}
 }
-
-// SetSyncFirstWALPosition sets whether the control record is synced after the first commit of each WAL. It is for a
-// writer that seldom syncs the database file. Without that sync, nothing would show after a power cut that a
-// missing WAL had commits.
-func (c *Container) SetSyncFirstWALPosition(on bool) { c.syncsFirstCommit.Store(on) }
 
 // beginCheckpoint is called before a checkpoint changes pages in the file. It copies the current WAL position to
 // the trailer's control record, which thereby records how much of the WAL the pages may contain.

@@ -333,7 +333,6 @@ func (c *Container) acquireWriterLocks(timeout time.Duration) error {
 // and SQLite would wait ten seconds or more for it, regardless of our timeout. If timeout is zero, the waiting is
 // left to SQLite.
 func (c *Container) waitForSHMInit(timeout time.Duration) error {
-	const write, recovery, deadManSwitch = 120, 122, 128 // offsets of SQLite's lock bytes in the shared-memory file
 	if timeout <= 0 {
 		return nil
 	}
@@ -343,7 +342,7 @@ func (c *Container) waitForSHMInit(timeout time.Duration) error {
 	}
 	defer memory.Close()
 	err = retryWhileLocked(timeout, nil, func() error {
-		for _, at := range []int64{write, recovery, deadManSwitch} {
+		for _, at := range []int64{shmWriteByte, shmRecoveryByte, shmInUseByte} {
 			taken, _ := memory.isHeldExclusively(at) // SQLite will report any error
 			if taken {
 				return errLockTaken
@@ -401,7 +400,7 @@ func (c *Container) chooseReadMode(o Options) error {
 		}
 		// A reader without write permission on the database must not create the shared-memory file: the reader
 		// could not remove it, and the database's owner could not use it.
-		if !readsImmutable && (auxFilesExist || writable && !isDiskFull(c.dir()) && (status == walOurs || isWritableFile(c.path))) {
+		if !readsImmutable && (auxFilesExist || writable && (status == walOurs || isWritableFile(c.path)) && c.hasRoomForSHM()) {
 			return nil
 		}
 		if status == walOurs && !readsImmutable && !writable {
@@ -424,11 +423,12 @@ func (c *Container) chooseReadMode(o Options) error {
 	}
 }
 
-// isDiskFull reports whether a directory's file system lacks the free space for SQLite's shared-memory file.
-func isDiskFull(dir string) bool {
+// hasRoomForSHM reports whether a reader has room for SQLite's shared-memory file. It creates that file, since a
+// volume with free bytes may still refuse new files, as a full XFS does.
+func (c *Container) hasRoomForSHM() bool {
 	const memory = 64 << 10 // twice the initial size of the shared-memory file
-	free, known := system.FreeSpace(dir)
-	return known && free < memory
+	free, known := system.FreeSpace(c.dir())
+	return (!known || free >= memory) && !isNoSpace(c.createSHM())
 }
 
 // waitForActiveWriter reports whether a writer has the file open. If so, it waits until that writer has determined

@@ -41,8 +41,16 @@ import (
 //  4. Truncate the WAL at that position, and sync it. This erases a commit that the index lacks.
 
 // indexedFrames returns the number of WAL frames that the WAL index has. The connection must have read the
-// database, and must not be in a transaction.
-func indexedFrames(conn *sqlite3.Conn) (uint64, error) {
+// database, and must not be in a transaction. If conn is nil, the number comes from the shared-memory file itself.
+func (c *Container) indexedFrames(conn *sqlite3.Conn) (uint64, error) {
+	if conn == nil {
+		const lastFrame = 16 // offset of the header's mxFrame
+		header, known := c.CommitStamp()
+		if !known {
+			return 0, fmt.Errorf("%s cannot be read", c.shmPath())
+		}
+		return uint64(binary.LittleEndian.Uint32(header[lastFrame:])), nil
+	}
 	frames, _, err := conn.WALCheckpoint("main", sqlite3.CHECKPOINT_NOOP)
 	if err == nil && frames < 0 {
 		err = errors.New("the connection has no log")
@@ -65,12 +73,12 @@ func (c *Container) reconcileInheritedWAL() (walPosition, error) {
 	if c.aux.hasNoWAL {
 		return c.control.wal, nil
 	}
-	conn, err := c.connect()
+	var indexed uint64
+	err := c.withConnection(func(conn *sqlite3.Conn) (err error) {
+		indexed, err = c.indexedFrames(conn)
+		return err
+	})
 	if err != nil {
-		return walPosition{}, err
-	}
-	indexed, err := indexedFrames(conn)
-	if err := errors.Join(err, conn.Close()); err != nil {
 		return walPosition{}, err
 	}
 	// A dead writer leaves the index at most one commit behind the WAL. An index that is ahead, or further behind,
@@ -157,7 +165,7 @@ func (c *Container) EraseFailedCommit(conn *sqlite3.Conn) error {
 	if !c.changesAllowed.Load() {
 		return nil
 	}
-	indexed, err := indexedFrames(conn)
+	indexed, err := c.indexedFrames(conn)
 	erase := func() error { return err }
 	if err == nil {
 		erase = func() error { return c.eraseFramesAfter(indexed) }

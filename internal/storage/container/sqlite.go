@@ -53,18 +53,36 @@ func Pragmas() []string {
 // busyTimeout bounds a connection's wait for SQLite's locks, which other processes hold briefly.
 const busyTimeout = 30 * time.Second
 
-// connect opens a read-write SQLite connection, and runs the pragmas, which read the database. The returned
-// connection does not wait for locks.
-func (c *Container) connect() (*sqlite3.Conn, error) {
+// withConnection calls fn with a new read-write SQLite connection, which has read the database and does not wait for
+// locks.
+func (c *Container) withConnection(fn func(*sqlite3.Conn) error) error {
 	conn, err := addressspace.OpenSQLite(c.DSN(), sqlite3.OPEN_READWRITE|sqlite3.OPEN_URI)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	err = cmp.Or(conn.BusyTimeout(busyTimeout), conn.Exec(strings.Join(Pragmas(), ";")), conn.BusyTimeout(0))
-	if err != nil {
-		return nil, errors.Join(err, conn.Close())
+	err = system.CatchMappingFault(func() error {
+		err := cmp.Or(conn.BusyTimeout(busyTimeout), conn.Exec(strings.Join(Pragmas(), ";")), conn.BusyTimeout(0))
+		if err == nil {
+			err = fn(conn)
+		}
+		return errors.Join(err, conn.Close())
+	})
+	switch {
+	case errors.Is(err, system.ErrMappingFault):
+		return errors.Join(fmt.Errorf("%w: %s: %w", syscall.ENOSPC, c.shmPath(), err), conn.Close())
+	case errors.Is(err, sqlite3.PROTOCOL):
+		return cmp.Or(c.CheckLocks(), err)
 	}
-	return conn, nil
+	return err
+}
+
+// CheckLocks returns an error that wraps ErrUnsupported if the kernel hides one kind of lock from the test that SQLite's
+// driver uses. A second connection then takes itself for the first, and waits in vain for an exclusive lock.
+func (c *Container) CheckLocks() error {
+	if !system.HidesLock(c.disk.file, fileOpenLockByte) {
+		return nil
+	}
+	return fmt.Errorf("%w: this kernel does not report the file locks that SQLite relies on, as is so under %s", ErrUnsupported, system.OldGVisorAdvice)
 }
 
 // checkpoint writes a leftover WAL back into the file. SQLite does that itself only if the last connection to close
@@ -82,14 +100,13 @@ func (c *Container) checkpoint() error {
 	if err != nil || info.Size() == 0 {
 		return nil
 	}
-	conn, err := c.connect()
-	if err == nil {
-		// A reader in another process may block the checkpoint. The next writer then does it.
-		if _, _, err = conn.WALCheckpoint("main", sqlite3.CHECKPOINT_TRUNCATE); errors.Is(err, sqlite3.BUSY) {
-			err = nil
+	err = c.withConnection(func(conn *sqlite3.Conn) error {
+		_, _, err := conn.WALCheckpoint("main", sqlite3.CHECKPOINT_TRUNCATE)
+		if errors.Is(err, sqlite3.BUSY) {
+			return nil // a reader in another process blocks the checkpoint, so the next writer does it
 		}
-		err = errors.Join(err, conn.Close())
-	}
+		return err
+	})
 	if errors.Is(err, sqlite3.FULL) {
 		err = fmt.Errorf("%w: %w", syscall.ENOSPC, cmp.Or(c.TakeShortage(), err))
 	}
@@ -195,10 +212,8 @@ func (d *containerVFS) openMain(name *vfs.Filename, flags vfs.OpenFlag) (vfs.Fil
 		}
 		m.File = &windowsLockShim{File: file, locks: far}
 	}
-	// Create the shared-memory file here, so that it gets the database's permissions instead of the defaults. Keep
-	// it writable for its owner; otherwise a reader of a read-only database would make the next writer fail.
-	if f, err := d.c.openAuxFile(d.c.shmPath(), os.O_RDWR|os.O_CREATE, d.c.mode|0o200); err == nil {
-		_ = f.Close() // nothing was written
+	if err := d.c.createSHM(); isNoSpace(err) { // SQLite would only say that the file is missing
+		return nil, flags, vfs.SystemError(errors.Join(err, m.File.Close()), sqlite3.FULL)
 	}
 	if d.c.aux.names != defaultAuxNames {
 		m.shm = vfs.NewSharedMemory(d.c.shmPath(), flags)
@@ -207,6 +222,35 @@ func (d *containerVFS) openMain(name *vfs.Filename, flags vfs.OpenFlag) (vfs.Fil
 		m.shm = pollingSharedMemory{m.shm}
 	}
 	return m, flags, nil
+}
+
+// createSHM creates the shared-memory file if it is missing, so that it gets the database's permissions instead of the
+// defaults. The file stays writable for its owner; otherwise a reader of a read-only database would make the next
+// writer fail. It is not copied on write, since a write to a mapped file cannot report a full disk.
+func (c *Container) createSHM() error {
+	if c.exists(c.shmPath()) {
+		return nil
+	}
+	f, err := c.openAuxFile(c.shmPath(), os.O_RDWR|os.O_CREATE, c.mode|0o200)
+	if err != nil {
+		return err
+	}
+	system.DisableCopyOnWrite(f)
+	return f.Close()
+}
+
+// The offsets of SQLite's lock bytes in the shared-memory file (https://sqlite.org/walformat.html).
+const (
+	shmWriteByte    = 120
+	shmRecoveryByte = 122
+	shmInUseByte    = 128 // every open connection holds it shared, and the first one exclusively while it empties the file
+)
+
+// ReleaseIndexLocks ends the connection's locks on the WAL index, as its crash would, but leaves the index in use.
+func (f *mainFile) ReleaseIndexLocks() {
+	for at := int64(shmWriteByte); at < shmInUseByte; at++ {
+		system.ReleaseByte(f.shm, at)
+	}
 }
 
 // pollingSharedMemory hides the driver's timed wait for a lock, which never ends under Wine.

@@ -84,6 +84,10 @@ const (
 	ACLTools        Thing = "acl"                // setfacl and setfattr
 	ExFAT           Thing = "exfat"              // exfat-fuse, and the right to mount an image
 	Ext4            Thing = "ext4"               // mkfs.ext4, and the right to mount an image and to freeze it
+	Btrfs           Thing = "btrfs"              // btrfs-progs, and the right to mount an image of that file system
+	XFS             Thing = "xfs"                // mkfs.xfs, likewise
+	GVisor          Thing = "runsc"              // Debian's gVisor
+	MemoryLimit     Thing = "cgroup"             // the right to make a control group with a limit on memory
 	Systemd         Thing = "systemd-analyze"    // checks the unit in deploy/
 	Ruff            Thing = "ruff"               // conda-forge's linter of Python, in bin/
 	Mypy            Thing = "mypy"               // Debian's checker of Python's types
@@ -185,7 +189,11 @@ func entries() []entry {
 		{Rsync, "rsync on the mount", "apt-get install rsync", program("rsync")},
 		{ACLTools, "that access lists and extended attributes are restored", "apt-get install acl attr", aclTools},
 		{ExFAT, "exports and pushes to a disk that ignores case", "as root, apt-get install exfat-fuse exfatprogs", exFAT},
-		{Ext4, "writes to a frozen disk", "as root, apt-get install e2fsprogs", ext4},
+		{Ext4, "writes to a frozen disk", "as root, apt-get install e2fsprogs", fileSystem("ext4")},
+		{Btrfs, "a full btrfs", "as root, apt-get install btrfs-progs", fileSystem("btrfs")},
+		{XFS, "a full XFS", "as root, apt-get install xfsprogs", fileSystem("xfs")},
+		{GVisor, "the error under gVisor", "apt-get install runsc", present("runsc")},
+		{MemoryLimit, "a small container", "run as root, with the memory controller of cgroups", memoryLimit},
 		{Systemd, "that systemd accepts the unit in deploy/", "apt-get install systemd", program("systemd-analyze")},
 		{Ruff, "the lint of Python", deps + ", with micromamba", built("ruff")},
 		{Mypy, "the types of Python", "apt-get install mypy", program("mypy")},
@@ -299,7 +307,7 @@ func find(thing Thing) (string, error) {
 // isProgram reports whether a thing is installed, and not what the machine, its
 // kernel or the user are like.
 func (t Thing) isProgram() bool {
-	return !slices.Contains([]Thing{Go, Race, Run386, Attributes, Mount, Ordinary, Case, Symlinks, RawNames, Terminal, History}, t)
+	return !slices.Contains([]Thing{Go, Race, Run386, Attributes, Mount, MemoryLimit, Ordinary, Case, Symlinks, RawNames, Terminal, History}, t)
 }
 
 func without(thing Thing) bool { return isNamed(thing) || isNamed("programs") && thing.isProgram() }

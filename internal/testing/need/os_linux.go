@@ -4,6 +4,9 @@ import (
 	"errors"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
 	"syscall"
 )
 
@@ -63,11 +66,52 @@ func exFAT() (string, error) {
 	return present("mount.exfat-fuse")()
 }
 
-func ext4() (string, error) {
-	if err := loopDevice(); err != nil {
+// fileSystem asks for what makes and mounts an image of a file system.
+func fileSystem(kind string) func() (string, error) {
+	return func() (string, error) {
+		if err := loopDevice(); err != nil {
+			return "", unfit(err)
+		}
+		known, _ := os.ReadFile("/proc/filesystems")
+		if !strings.Contains(string(known), "\t"+kind+"\n") && exec.Command("modprobe", kind).Run() != nil {
+			return "", unfit(errors.New("the kernel lacks " + kind))
+		}
+		return present("mkfs." + kind)()
+	}
+}
+
+func memoryLimit() (string, error) {
+	group, err := NewMemoryGroup(1 << 30)
+	if err != nil {
 		return "", unfit(err)
 	}
-	return present("mkfs.ext4")()
+	return "", os.Remove(group)
+}
+
+// NewMemoryGroup makes a control group whose processes may take so many bytes together, and returns its directory,
+// which the caller removes. With version 1 of cgroups it lies beneath this process's group. With version 2 it lies
+// beside that, since a group with processes can have no limited children.
+func NewMemoryGroup(bytes int) (dir string, err error) {
+	groups, err := os.ReadFile("/proc/self/cgroup")
+	if err != nil {
+		return "", err
+	}
+	_, own, isVersion1 := strings.Cut(string(groups), ":memory:")
+	if !isVersion1 {
+		_, own, _ = strings.Cut(string(groups), "0::")
+	}
+	own, _, _ = strings.Cut(own, "\n")
+	parent, limit := "/sys/fs/cgroup"+filepath.Dir(own), "memory.max"
+	if isVersion1 {
+		parent, limit = "/sys/fs/cgroup/memory"+own, "memory.limit_in_bytes"
+	}
+	if dir, err = os.MkdirTemp(parent, "stardust-test-"); err != nil {
+		return "", err
+	}
+	if err := os.WriteFile(filepath.Join(dir, limit), []byte(strconv.Itoa(bytes)), 0o600); err != nil {
+		return "", errors.Join(err, os.Remove(dir))
+	}
+	return dir, nil
 }
 
 // loopDevice returns nil if this process can mount an image.

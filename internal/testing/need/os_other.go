@@ -14,6 +14,8 @@ func attributes() (string, error) { return "", nil } // macOS has them, and Wind
 
 func exFAT() (string, error) { return mount() }
 
-func ext4() (string, error) { return mount() }
+func fileSystem(string) func() (string, error) { return mount }
+
+func memoryLimit() (string, error) { return mount() }
 
 func namespaces() (string, error) { return mount() }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/internal/base/status"
+	"github.com/stardustdb/stardust/internal/base/system"
 	"github.com/stardustdb/stardust/internal/transfer"
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
@@ -103,7 +104,7 @@ func fileSystemOf(dir *os.File) (fileSystemID, error) {
 	if err != nil {
 		return fileSystemID{}, err
 	}
-	return fileSystemID{localfs.DeviceOf(info), localfs.MountOf(dir)}, nil
+	return fileSystemID{localfs.DeviceOf(info), system.MountOf(dir)}, nil
 }
 
 // topFileSystem returns the file system of the directory that is exported into.

@@ -8,9 +8,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// MountOf returns zero: without bind mounts, the device tells mounts apart.
-func MountOf(*os.File) uint64 { return 0 }
-
 // KeepsChangeTimes reports whether an open file's file system is known to set the change
 // time at every change, and to let no program set it.
 func KeepsChangeTimes(file *os.File) bool {

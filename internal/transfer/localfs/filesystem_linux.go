@@ -7,16 +7,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// MountOf returns the number of the mount that an open file is in, which tells a bind mount
-// from the rest of its device; zero where the kernel does not say.
-func MountOf(file *os.File) uint64 {
-	var st unix.Statx_t
-	if unix.Statx(int(file.Fd()), "", unix.AT_EMPTY_PATH, unix.STATX_MNT_ID, &st) != nil || st.Mask&unix.STATX_MNT_ID == 0 {
-		return 0
-	}
-	return st.Mnt_id
-}
-
 // zfsMagic is the type of OpenZFS, which Linux's headers do not have.
 const zfsMagic = 0x2fc12fc1
 
