@@ -19,7 +19,7 @@ import (
 // value.
 type ExportOptions struct {
 	// Workers is how many files are handled at once, at most 256 and one for every
-	// 16 MiB of the memory budget; zero means one per processor.
+	// 16 MiB of the memory budget; zero means one per processor, up to 8.
 	Workers int
 	// Progress, if not nil, is called as the export advances, one call at a time.
 	Progress func(Progress)

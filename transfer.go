@@ -148,14 +148,15 @@ func preserveOrAll(p *Preserve) transfer.Preserve {
 	return transfer.Preserve(*p)
 }
 
-// maxWorkers bounds how many files a transfer handles at a time.
-const maxWorkers = 256
+// maxWorkers bounds how many files a transfer handles at a time. maxDefaultWorkers applies unless the caller asks for
+// more, since each worker takes memory, and a small container may see all the processors of a large machine.
+const maxWorkers, maxDefaultWorkers = 256, 8
 
 // transferOptions returns the options common to imports and exports. limit caps the number of workers; it is the
 // number of uploads that fit in the memory budget.
 func transferOptions(limit int64, workers int, progress func(Progress), problem func(Problem)) transfer.Options {
 	if workers <= 0 {
-		workers = runtime.GOMAXPROCS(0)
+		workers = min(runtime.GOMAXPROCS(0), maxDefaultWorkers)
 	}
 	return transfer.Options{
 		Workers:  int(max(1, min(int64(workers), limit, maxWorkers))),

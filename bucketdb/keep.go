@@ -26,7 +26,7 @@ const (
 	// KeepRead holds content that was written to the file or has been read. The rest is
 	// read from the bucket when it is needed.
 	KeepRead = Keep(lazy.KeepRead)
-	// KeepPacks is like KeepRead, but a read fetches its whole pack, of up to 32 MiB. Many small files that were
+	// KeepPacks is like KeepRead, but a read fetches its whole pack, usually of 12 MiB. Many small files that were
 	// written together then take one request.
 	KeepPacks = Keep(lazy.KeepPacks)
 )

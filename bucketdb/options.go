@@ -49,7 +49,7 @@ type PushOptions struct {
 	// means the latest revision.
 	At int64
 	// Workers is how many packs are sent at a time; zero means 4. Each takes up to
-	// 40 MiB of memory.
+	// 13 MiB of memory, and no further pack is filled while all of them are being sent.
 	Workers int
 	// Plain lets an encrypted file be pushed to an unencrypted database. Otherwise a
 	// new database gets the file's keys; see [Encrypt].
@@ -114,7 +114,7 @@ func (o *PushOptions) normalize() PushOptions {
 		n.maxChunksPerBatch = 16384
 	}
 	if n.packSize <= 0 {
-		n.packSize = 32 << 20
+		n.packSize = 12 << 20
 	}
 	if n.maxForgetDeltaBytes <= 0 {
 		n.maxForgetDeltaBytes = defaultMaxForgetDeltaBytes
@@ -133,7 +133,7 @@ type PullOptions struct {
 	// before it received those payloads; use Clone then.
 	At int64
 	// Workers is how many packs are received at a time; zero means the number of
-	// processors, at least 4.
+	// processors, at least 4 and at most 8.
 	Workers int
 	// URL, if not empty, is recorded in the file as its origin.
 	URL string
@@ -174,7 +174,7 @@ func (o *PullOptions) normalize() PullOptions {
 		n = *o
 	}
 	if n.Workers <= 0 {
-		n.Workers = max(4, runtime.GOMAXPROCS(0))
+		n.Workers = min(max(4, runtime.GOMAXPROCS(0)), 8)
 	}
 	if n.maxBatchesPerCommit <= 0 {
 		n.maxBatchesPerCommit = 4096

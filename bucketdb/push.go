@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
@@ -19,6 +20,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/lineage"
 	"github.com/stardustdb/stardust/internal/db/replica"
 	"github.com/stardustdb/stardust/internal/inside"
+	"github.com/stardustdb/stardust/internal/storage/chunk"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -302,6 +304,15 @@ func audit(ctx context.Context, db database, b *bucket.Bucket, head *batchlog.Ba
 	return inventory, err
 }
 
+const (
+	// packsPerWorker is how many packs each worker sends for one batch. The line idles while a batch is written.
+	packsPerWorker = 3
+	// smallPackSize is the size, in bytes, up to which a pack's buffer grows as needed.
+	smallPackSize = 1 << 20
+	// packFooterRoom is how many bytes a large pack's buffer has for the list of its chunks.
+	packFooterRoom = 512 << 10
+)
+
 // packer is the receiverStep of a push: it puts chunks into packs, uploads the packs, and then writes their batch.
 type packer struct {
 	*pusher
@@ -309,6 +320,8 @@ type packer struct {
 	compressor *bucketformat.Compressor // nil until the first chunk is added
 	uploads    *errgroup.Group
 	uploadCtx  context.Context //nolint:containedctx // shared by the uploads; canceled when one fails
+	// packsInMemory counts the pack that is being filled and those that are being uploaded.
+	packsInMemory *semaphore.Weighted
 
 	// pack holds the bytes of the pack that is being filled, and openPack the locations of its chunks.
 	pack      bucketformat.PackBuilder
@@ -328,7 +341,7 @@ func (p *pusher) beginBatch(ctx context.Context, from replica.Position) (receive
 		k.batch.SetMachineCount(1)
 	}
 	k.uploads, k.uploadCtx = errgroup.WithContext(ctx)
-	k.uploads.SetLimit(p.options.Workers)
+	k.packsInMemory = semaphore.NewWeighted(int64(p.options.Workers))
 	return k, nil
 }
 
@@ -351,16 +364,38 @@ func (k *packer) add(_ context.Context, c replica.Chunk, data []byte) (err error
 			return err
 		}
 	}
+	if err := k.makeRoom(len(data)); err != nil {
+		return err
+	}
 	k.openPack.add(c.Digest, k.pack.Add(c.Digest, data, k.compressor))
 	k.addLocation(c, k.openPack)
-	if k.pack.Len() < k.options.packSize {
-		return nil
-	}
-	return k.upload()
+	return nil
 }
 
+// makeRoom prepares the open pack for a chunk of size bytes. If the chunk might not fit, it uploads that pack and
+// begins another, for which it waits until fewer than Workers packs are in memory.
+func (k *packer) makeRoom(size int) error {
+	if k.pack.Len()+size > k.options.packSize {
+		if err := k.upload(); err != nil {
+			return err
+		}
+	}
+	if k.pack.Len() == 0 {
+		if err := k.packsInMemory.Acquire(k.uploadCtx, 1); err != nil {
+			return err
+		}
+	}
+	// A pack that gets large takes all its memory at once, since growing in steps would leave several times as much garbage.
+	if k.pack.Len()+size > smallPackSize {
+		k.pack.Grow(k.options.packSize + packFooterRoom - k.pack.Len())
+	}
+	return nil
+}
+
+// isFull reports true a little before the batch's last pack is full, so that no chunk begins another pack.
 func (k *packer) isFull() bool {
-	return len(k.batch.Locations) >= k.options.maxChunksPerBatch || len(k.sentPacks) >= k.options.Workers
+	isLastPack := len(k.sentPacks) >= packsPerWorker*k.options.Workers-1
+	return len(k.batch.Locations) >= k.options.maxChunksPerBatch || isLastPack && k.pack.Len()+chunk.Max > k.options.packSize
 }
 
 // upload starts uploading the open pack in the background, unless that pack is empty.
@@ -374,7 +409,10 @@ func (k *packer) upload() error {
 	}
 	k.sentPacks = append(k.sentPacks, k.openPack)
 	data := k.finishPack(name)
-	k.uploads.Go(func() error { return k.log.PutPack(k.uploadCtx, name, data) })
+	k.uploads.Go(func() error {
+		defer k.packsInMemory.Release(1)
+		return k.log.PutPack(k.uploadCtx, name, data)
+	})
 	return k.uploadCtx.Err()
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
 	"github.com/stardustdb/stardust/bucketdb/internal/lease"
 	"github.com/stardustdb/stardust/bucketdb/internal/lineage"
+	"github.com/stardustdb/stardust/internal/base/system"
 	"github.com/stardustdb/stardust/internal/storage/digest"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -404,7 +405,7 @@ func (r *repairer) repairLog(ctx context.Context) error {
 
 // withSalvagedState calls fn with a temporary partial file that holds the state which the check has found.
 func (r *repairer) withSalvagedState(ctx context.Context, fn func(database) error) error {
-	dir, err := os.MkdirTemp("", "stardust-")
+	dir, err := system.MkdirTemp("stardust-")
 	if err != nil {
 		return err
 	}

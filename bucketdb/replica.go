@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/lineage"
 	"github.com/stardustdb/stardust/internal/base/clock"
 	"github.com/stardustdb/stardust/internal/base/status"
+	"github.com/stardustdb/stardust/internal/base/system"
 	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -233,11 +235,11 @@ func (r *Replica) openCached(ctx context.Context) error {
 		cache.assignEndpointDir(ctx, store)
 	}
 	if !cache.makeDir() {
-		cache.Dir, err = os.MkdirTemp("", "stardust-")
+		cache.Dir, err = system.MkdirTemp("stardust-")
 		r.hasTemporaryCache = cache.makeDir()
 	}
 	if err != nil {
-		return err
+		return fmt.Errorf("no cache directory can be written (the command takes its own from XDG_CACHE_HOME or HOME), and %w", err)
 	}
 	waiting, stop := context.WithTimeout(ctx, o.Database.LockTimeout)
 	defer stop()

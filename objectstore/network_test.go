@@ -19,6 +19,7 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/azure"
 	"github.com/stardustdb/stardust/objectstore/gcs"
+	"github.com/stardustdb/stardust/objectstore/retry"
 	"github.com/stardustdb/stardust/objectstore/s3"
 )
 
@@ -162,6 +163,28 @@ func TestAnUploadThatMetSilenceGetsMoreTimeAtItsNextTry(t *testing.T) {
 		_, err = objectstore.Head(t.Context(), store, "k")
 		if silence.Before(err) != limit {
 			t.Errorf("a request without a body: %v", err)
+		}
+	})
+}
+
+func TestAnUploadGetsNoMoreTimeThanItsCallerHasLeft(t *testing.T) {
+	t.Parallel()
+	const limit = 200 * time.Millisecond
+	eachDriver(t, limit, func(_ http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		<-r.Context().Done()
+	}, func(t *testing.T, store objectstore.Store) {
+		var waited time.Duration
+		patient := retry.New(store, &retry.Options{SilenceTimeout: 4 * limit, Failing: func(since time.Duration, err error) error {
+			waited += silence.Before(err)
+			if since >= 4*limit {
+				return err
+			}
+			return nil
+		}})
+		_, err := patient.Put(t.Context(), "k", objectstore.Bytes(make([]byte, 1<<20)), nil)
+		if err == nil || waited == 0 || waited > 4*limit {
+			t.Errorf("the limits of the attempts add up to %v: %v", waited, err)
 		}
 	})
 }

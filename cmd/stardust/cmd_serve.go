@@ -9,7 +9,6 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"time"
@@ -186,15 +185,12 @@ func serveDatabases(ctx context.Context, e *env, files []string, f *databaseServ
 	return server.NewServer(sites, options).Serve(ctx, listeners...)
 }
 
-// limitMemory lets the collector work harder before the process takes more than it was
-// given, unless whoever runs it has set the runtime's own limit. It returns a function
-// that undoes that.
+// limitMemory keeps the process within the memory that it was given, and returns a function that undoes that.
 func (f *databaseServeFlags) limitMemory() (undo func()) {
-	if os.Getenv("GOMEMLIMIT") != "" || f.memory == 0 {
+	if f.memory == 0 {
 		return func() {}
 	}
-	old := debug.SetMemoryLimit(int64(f.memory) * 3 / 4)
-	return func() { debug.SetMemoryLimit(old) }
+	return lowerMemoryLimit(int64(f.memory) * 3 / 4)
 }
 
 // newSites opens the databases. The caller calls end, also after an error.

@@ -19,7 +19,6 @@ import (
 	"os"
 	"os/signal"
 	"regexp"
-	"runtime"
 	"syscall"
 	"time"
 	_ "time/tzdata" // a small image has no zone files, and retention counts days in the zone of TZ
@@ -32,6 +31,7 @@ import (
 )
 
 func main() {
+	fitContainer()
 	setLocalZone(os.Stderr)
 	e := newEnv()
 	ctx, exit := e.StopOnBrokenPipe(context.Background())
@@ -120,15 +120,6 @@ func restoreSignalsLater(ctx context.Context, restore func()) (stop func()) {
 			restore()
 		}
 	}
-}
-
-// delayGarbageCollection makes the garbage collector wait for 48 MiB more, until undo is called. A
-// transfer of small files keeps a few MiB and discards much, so it would collect all the time;
-// unlike a higher GOGC, this costs a large heap no more than a small one. Call it once the
-// database is open, or it adds to the memory that deriving a key takes.
-func delayGarbageCollection() (undo func()) {
-	untouched := make([]byte, 48<<20) // ballast: the collector counts it as live, but its pages are never touched
-	return func() { runtime.KeepAlive(untouched) }
 }
 
 // setLocalZone sets the local time zone from a TZ that package time would take for UTC. It must be called before any

@@ -16,6 +16,7 @@ import (
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/testing/s3test"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/file"
 )
@@ -138,6 +139,23 @@ func TestARefusalNamesItsCause(t *testing.T) {
 				t.Errorf("exit code %d: %s", code, said)
 			}
 		})
+	}
+}
+
+func TestAnEndpointThatEndsInTheBucketsNameIsBlamed(t *testing.T) {
+	server := s3test.StartMinIO(t)
+	url := "s3://" + server.Bucket(t, "data") + "/db?endpoint=" + server.Endpoint + "/data"
+	practiceKeys(t)
+	t.Setenv("AWS_ACCESS_KEY_ID", s3test.AccessKey)
+	t.Setenv("AWS_SECRET_ACCESS_KEY", s3test.SecretKey)
+	file := emptyDatabase(t)
+	for _, args := range [][]string{{"create", url}, {"ls", url}, {"push", file, url}, {"pull", file, url}, {"clone", url, file + "2"}, {"gc", url}} {
+		e, _ := testEnv()
+		said := new(strings.Builder)
+		e.Err = said
+		if run(t.Context(), e, args) == ui.ExitOK || !strings.Contains(said.String(), "the endpoint already contains the bucket's name") {
+			t.Errorf("%s: %s", args[0], said)
+		}
 	}
 }
 

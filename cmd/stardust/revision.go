@@ -19,6 +19,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/internal/base/system"
 	"github.com/stardustdb/stardust/internal/base/treepath"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/inside"
@@ -128,7 +129,7 @@ func resolveBeforeForgets(ctx context.Context, store objectstore.Store, resolve 
 // withMetadataClone calls fn with a temporary clone, without content, of a revision or zero for the latest:
 // a bucket has no other index of tags and times. It is encrypted if the bucket is.
 func withMetadataClone(ctx context.Context, store objectstore.Store, at int64, fn func(*stardust.DB) error) error {
-	dir, err := os.MkdirTemp("", "stardust-")
+	dir, err := system.MkdirTemp("stardust-")
 	if err != nil {
 		return err
 	}

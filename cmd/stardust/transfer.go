@@ -27,7 +27,7 @@ type transferFlags struct {
 }
 
 func (t *transferFlags) addFlags(cmd *cobra.Command) {
-	cmd.Flags().IntVar(&t.workers, "workers", 0, "handle this many files at a time (0: one per processor)")
+	cmd.Flags().IntVar(&t.workers, "workers", 0, "handle this many files at a time (0: one per processor, up to 8)")
 	cmd.Flags().IntVar(&t.problems, "problems", 20, "list at most this many failures, and this many skipped entries (0: all)")
 	cmd.Flags().BoolVar(&t.json, "json", false, "print the outcome as a JSON document")
 }

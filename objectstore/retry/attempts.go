@@ -49,7 +49,7 @@ func (a *attempts) again(ctx context.Context, err error) error {
 		return a.giveUp(err)
 	}
 	if a.options.Failing != nil {
-		final := a.options.Failing(a.options.Now().Sub(a.begin)+a.silent, err)
+		final := a.options.Failing(a.failingFor(), err)
 		if final != nil {
 			return a.giveUp(final)
 		}
@@ -64,6 +64,22 @@ func (a *attempts) again(ctx context.Context, err error) error {
 		return a.ended(ended, err)
 	}
 	return nil
+}
+
+// failingFor returns the time since the first failure in a row, including the server's silence before that failure.
+func (a *attempts) failingFor() time.Duration {
+	if a.failed == 0 {
+		return 0
+	}
+	return a.options.Now().Sub(a.begin) + a.silent
+}
+
+// uploadContext returns the context for the next attempt of a call that sends a body.
+func (a *attempts) uploadContext(ctx context.Context) context.Context {
+	if a.options.SilenceTimeout <= 0 {
+		return ctx
+	}
+	return silence.WithTimeLeft(ctx, a.options.SilenceTimeout-a.failingFor())
 }
 
 // ended is the error of a call whose context ended before it could be made

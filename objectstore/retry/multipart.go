@@ -37,8 +37,9 @@ func (u *upload) PutPart(ctx context.Context, number int, body objectstore.Body)
 	if !body.Replayable() {
 		return u.inner.PutPart(ctx, number, body)
 	}
-	return u.store.attempts(objectstore.OpUploadPart, u.path).do(ctx, func() error {
-		return u.inner.PutPart(ctx, number, body)
+	a := u.store.attempts(objectstore.OpUploadPart, u.path)
+	return a.do(ctx, func() error {
+		return u.inner.PutPart(a.uploadContext(ctx), number, body)
 	})
 }
 
@@ -74,8 +75,9 @@ func (s *store) UploadPart(ctx context.Context, path objectstore.Path, id string
 	if !body.Replayable() {
 		return s.Store.UploadPart(ctx, path, id, number, body)
 	}
-	err = s.attempts(objectstore.OpUploadPart, path).do(ctx, func() (err error) {
-		part, err = s.Store.UploadPart(ctx, path, id, number, body)
+	a := s.attempts(objectstore.OpUploadPart, path)
+	err = a.do(ctx, func() (err error) {
+		part, err = s.Store.UploadPart(a.uploadContext(ctx), path, id, number, body)
 		return err
 	})
 	return part, err

@@ -36,6 +36,9 @@ type Options struct {
 	// Timeout bounds the time from the first failure to the beginning of the
 	// last attempt; zero means 3 minutes, less than zero no bound.
 	Timeout time.Duration
+	// SilenceTimeout, if positive, bounds the total time that one upload waits for a silent server. Without it, a
+	// driver doubles its usual wait after each silent attempt, in case a proxy is still passing the body on.
+	SilenceTimeout time.Duration
 	// UniqueBodies says that the bodies of conditional writes are unique to their
 	// call, for instance because they contain a random number. When such a write
 	// would be ambiguous, the store reads the object back, and the write has

@@ -61,7 +61,7 @@ func (s *store) Put(ctx context.Context, path objectstore.Path, body objectstore
 	a := s.attempts(objectstore.OpPut, path)
 	var result *objectstore.PutResult
 	err := a.do(ctx, func() (err error) {
-		result, err = s.Store.Put(ctx, path, body, options)
+		result, err = s.Store.Put(a.uploadContext(ctx), path, body, options)
 		if s.hasLostRace(ctx, path, options, err) {
 			return a.markAmbiguous(objectstore.ErrAlreadyExists)
 		}

@@ -2,6 +2,7 @@ package s3
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -221,7 +222,18 @@ func needsPathStyle(endpoint *string) bool {
 func (s *Store) String() string { return s.name }
 
 func (s *Store) fail(op string, path objectstore.Path, err error) error {
-	return &objectstore.Error{Op: op, Store: s.name, Path: string(path), Err: s.secrets.Hide(s.withRefusal(classify(err)))}
+	err = s.withRefusal(classify(err))
+	if op == objectstore.OpList && errors.Is(err, objectstore.ErrNotFound) && s.endpointNamesBucket() {
+		// The server has taken the second mention of the bucket for a key.
+		err = fmt.Errorf("%w: the endpoint already contains the bucket's name, %s; remove it there", objectstore.ErrInvalidOption, *s.bucket)
+	}
+	return &objectstore.Error{Op: op, Store: s.name, Path: string(path), Err: s.secrets.Hide(err)}
+}
+
+// endpointNamesBucket reports whether the endpoint's path ends with the bucket's name, or its host begins with it.
+func (s *Store) endpointNamesBucket() bool {
+	u, err := url.Parse(aws.ToString(s.client.Options().BaseEndpoint))
+	return err == nil && (strings.HasSuffix(strings.TrimRight(u.Path, "/"), "/"+*s.bucket) || strings.HasPrefix(u.Host, *s.bucket+"."))
 }
 
 // check refuses paths that are not valid, and those with a segment "." or "..":

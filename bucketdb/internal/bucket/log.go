@@ -124,25 +124,28 @@ func (w *Writer) NewPackName(horizon int64) (bucketformat.PackName, error) {
 // PutPack writes a pack, and retries after transient errors. The name is random, so any existing object with that
 // name is from an earlier attempt of ours, and retrying is safe.
 func (b *Bucket) PutPack(ctx context.Context, name bucketformat.PackName, data []byte) error {
-	return b.Retry(ctx, func() error { return b.createPack(ctx, PackPath(name), data) })
+	lent := lend(data)
+	defer lent.end()
+	body := objectstore.ReaderAt(lent, int64(len(data)))
+	return b.Retry(ctx, func() error { return b.createPack(ctx, PackPath(name), body) })
 }
 
 // createPack writes a pack with a create-only PUT. After a failure it checks whether the pack was stored all the
 // same.
-func (b *Bucket) createPack(ctx context.Context, path objectstore.Path, data []byte) error {
+func (b *Bucket) createPack(ctx context.Context, path objectstore.Path, body objectstore.Body) error {
 	// A driver may repeat a PUT that has succeeded, and a GC may delete the pack before our HEAD request. The pack
 	// then "already exists" but is not found, so it is sent again.
 	for tries := 1; ; tries++ {
-		err := Create(ctx, b.Store, path, objectstore.Bytes(data))
+		err := Create(ctx, b.Store, path, body)
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
 		meta, other := objectstore.Head(ctx, b.Store, path)
 		switch {
-		case other == nil && meta.Size == int64(len(data)):
+		case other == nil && meta.Size == body.Size():
 			return nil // the PUT succeeded, but its response was lost
 		case other == nil:
-			return b.WrongSizeError(path, meta.Size, int64(len(data)))
+			return b.WrongSizeError(path, meta.Size, body.Size())
 		case !errors.Is(other, objectstore.ErrNotFound):
 			return cmp.Or(ignoreAlreadyExists(err), other)
 		case !errors.Is(err, objectstore.ErrAlreadyExists) || tries == maxPackTries:

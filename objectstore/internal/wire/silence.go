@@ -86,6 +86,9 @@ func (c Watched) watch(r *http.Request) (*http.Response, error) {
 	if hasBody {
 		limit = c.patience.limitFor(r.ContentLength)
 	}
+	if left, isLimited := silence.TimeLeft(r.Context()); isLimited {
+		limit = max(c.patience.usual, min(limit, left))
+	}
 	w := newExchange(r.Context(), limit, c.pool)
 	r = r.WithContext(w.timer)
 	if hasBody {

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/base/system"
 )
 
 // Options say what the demo works on, and how it reaches the commands.
@@ -28,7 +29,7 @@ type Options struct {
 
 // Run runs the demo. It returns the error of the first step that fails.
 func Run(ctx context.Context, t ui.Terminal, options Options) (err error) {
-	dir, err := os.MkdirTemp("", "stardust-demo-")
+	dir, err := system.MkdirTemp("stardust-demo-")
 	if err != nil {
 		return err
 	}

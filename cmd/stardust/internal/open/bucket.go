@@ -92,7 +92,7 @@ func (o *Opener) openReplica(ctx context.Context, db *Database, at Remote, raw o
 // checkBucket returns an error if a store has no database. No command but create makes one: the URL
 // is more likely mistyped.
 func checkBucket(ctx context.Context, store objectstore.Store) error {
-	err := CheckDatabase(ctx, store)
+	err := blameEndpoint(ctx, store, CheckDatabase(ctx, store))
 	if errors.Is(err, bucketdb.ErrNoDatabase) {
 		return fmt.Errorf("%w; check the URL, or make one with stardust create", err)
 	}
@@ -135,7 +135,7 @@ func (o *Opener) CreateBucket(ctx context.Context, text string, plain bool) erro
 
 // pushEmptyDatabase creates a database in a store, by pushing an empty temporary file there.
 func (o *Opener) pushEmptyDatabase(ctx context.Context, at Remote, store objectstore.Store, options *stardust.Options, plain bool) error {
-	dir, err := os.MkdirTemp("", "stardust-")
+	dir, err := system.MkdirTemp("stardust-")
 	if err != nil {
 		return err
 	}

@@ -277,5 +277,18 @@ func CheckDatabase(ctx context.Context, store objectstore.Store) error {
 	return err
 }
 
+// blameEndpoint returns err, unless that says that a store has no database and the real cause is a wrong endpoint.
+// Through such an endpoint every object is missing, and only a listing reveals the mistake.
+func blameEndpoint(ctx context.Context, store objectstore.Store, err error) error {
+	if !errors.Is(err, bucketdb.ErrNoDatabase) {
+		return err
+	}
+	_, mistake := store.ListWithDelimiter(ctx, &objectstore.ListOptions{Prefix: GenesisName})
+	if errors.Is(mistake, objectstore.ErrInvalidOption) {
+		return mistake
+	}
+	return err
+}
+
 // GenesisName is the object that marks a database in a bucket; see docs/design/formats-bucket.md.
 const GenesisName = "stardust.json"

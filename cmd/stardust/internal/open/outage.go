@@ -45,7 +45,7 @@ func (w *Outage) retryOptions(url string, retries objectstore.Retries) *retry.Op
 		return &retry.Options{MaxRetries: retries}
 	}
 	return &retry.Options{
-		MaxRetries: objectstore.RetryForever, Timeout: -1, Backoff: objectstore.Backoff{Max: longestWait},
+		MaxRetries: objectstore.RetryForever, Timeout: -1, SilenceTimeout: w.timeout, Backoff: objectstore.Backoff{Max: longestWait},
 		Failing: func(since time.Duration, err error) error { return w.onFailure(url, since, err) },
 		Admit:   w.admit,
 	}

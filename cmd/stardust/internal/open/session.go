@@ -86,7 +86,7 @@ func (o *Opener) ReadOrNothing(ctx context.Context, file string, fn func(*Sessio
 	if _, err := os.Stat(file); !errors.Is(err, fs.ErrNotExist) || o.UsesBucket(file) {
 		return o.Read(ctx, file, nil, fn)
 	}
-	dir, err := os.MkdirTemp("", "stardust-")
+	dir, err := system.MkdirTemp("stardust-")
 	if err != nil {
 		return err
 	}

@@ -75,7 +75,7 @@ func (o *Opener) WithPrefixOptions(ctx context.Context, rawURL string, files fil
 	if err != nil {
 		return err
 	}
-	err = fn(store)
+	err = blameEndpoint(ctx, store, fn(store))
 	if closed := end(); err == nil {
 		err = closed
 	}
