@@ -128,7 +128,8 @@ func (u *tagUndo) movedBack(g *branchGraph) (tags []tree.Tag, _ error) {
 		case !c.after.IsMovedFrom(&c.before):
 			back.Merged = valueAfterUndo(c.before.Merged, c.after.Merged, now.Merged)
 			back.Unclear = valueAfterUndo(c.before.Unclear, c.after.Unclear, now.Unclear)
-			if c.before.Target != nil && u.restored[c.before.Target.Directory] != "" && now.Revision == c.after.Revision {
+			isBack := func(t *tree.Target) bool { return u.restored[t.Directory] != "" }
+			if slices.ContainsFunc(c.before.Targets(), isBack) && now.Revision == c.after.Revision {
 				back.Target, back.Fallbacks = c.before.Target, c.before.Fallbacks // the deleted target comes back
 			}
 		case now.Target != nil && (c.after.Target == nil || now.Target.Since != c.after.Target.Since) && now.Revision == c.after.Revision:

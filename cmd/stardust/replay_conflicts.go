@@ -19,6 +19,8 @@ func printConflicts(e *env, say func(format string, args ...any), conflicts []re
 			say("conflict: both sides changed the retention policy of %s; the other side's policy was kept; save yours again if you need it", e.Name(c.Name))
 		case c.Tag:
 			say("conflict: the tag %s: %s", e.Name(c.Name), explainTagConflict(e, &c))
+		case c.Reason == replay.ReasonFollowsLeftOut:
+			say("conflict: %s: %s", e.Name(c.Name), explainFollower(e, &c))
 		case c.Reason == "" || c.Kind != "":
 			say("conflict: %s: %s", e.Name(c.Name), explainEditConflict(e, &c))
 		default:
@@ -35,6 +37,15 @@ func explainTagConflict(e *env, c *replay.Conflict) string {
 		return fmt.Sprintf("the other side's tag keeps the name, and this file's version is %s; remove the one that you do not need", e.Name(c.KeptAs))
 	}
 	return "this file's change was left out, since the other side has set the tag or forgotten its revision; set or remove it again"
+}
+
+// explainFollower explains a conflict in which the other side has no part.
+func explainFollower(e *env, c *replay.Conflict) string {
+	const since = "since it builds on a merge or transaction of this file that was left out; repeat that, and then "
+	if c.KeptAs == "" {
+		return "this file's removal was left out, " + since + "remove it again"
+	}
+	return fmt.Sprintf("this file's version is %s, %smove this version into place", e.Name(c.KeptAs), since)
 }
 
 // explainEditConflict says what both sides did to a node, where each version is, and what to do.
@@ -108,7 +119,7 @@ func explainReason(e *env, c *replay.Conflict) string {
 	case replay.ReasonBranch:
 		return "this file has removed the branch, but it has work that is not merged, so it stays; merge it, or delete it again"
 	case replay.ReasonMerge:
-		const format = "both sides changed it, so this file's merge was left out as a whole; %[1]s has the other side's version, and the branch %[2]s all of this file's; merge %[2]s into %[1]s again"
+		const format = "this file's merge conflicts with what %[1]s has there, so it was left out as a whole; the branch %[2]s has all of this file's work; merge %[2]s into %[1]s again"
 		return fmt.Sprintf(format, e.Name(c.OtherAt), e.Name(c.KeptAs))
 	case replay.ReasonSharedBranch:
 		const format = "the other side has worked on this branch too, so this file's merge was left out as a whole; %[1]s has the work of both; review a merge --dry-run, and merge %[1]s into %[2]s again, with the same --skip if you gave one"

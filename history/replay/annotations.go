@@ -17,19 +17,6 @@ import (
 	"github.com/stardustdb/stardust/internal/inside"
 )
 
-func (r *replayer) findTargetTags(context.Context) error {
-	r.targetTags = make(map[string]string)
-	for t, err := range r.to.Transactions(r.common + 1) {
-		if err != nil {
-			return err
-		}
-		for _, name := range t.TagNames() {
-			r.targetTags[name] = ""
-		}
-	}
-	return nil
-}
-
 // replayTags replays the tags that a commit set or removed.
 func (r *replayer) replayTags(ctx context.Context, t *stardust.Transaction) error {
 	if !t.Forgotten {
@@ -80,18 +67,11 @@ func (r *replayer) setTag(ctx context.Context, tag tree.Tag) error {
 	r.ourTags[tag.Name] = tag
 	r.noteLackOfBase(&tag)
 	name, revision := tag.Name, tag.Revision
-	hides, err := r.wouldHideWork(tag)
-	if err != nil {
-		return err
-	}
-	if hides {
+	if r.wouldHideWork(tag) {
 		r.addConflict(Conflict{Name: name, Tag: true, Reason: ReasonBranch})
 		return nil
 	}
-	altered, err := r.alteredBranches(tag)
-	if err != nil {
-		return err
-	}
+	altered := r.alteredBranches(tag)
 	r.addBranch(tag.Branch)
 	if revision > r.common {
 		revision = r.revisionFor(revision)
@@ -108,11 +88,11 @@ func (r *replayer) setTag(ctx context.Context, tag tree.Tag) error {
 		}
 	}
 	replayed := r.renumbered(tag, 0)
-	replayed.Name, replayed.Branch, replayed.Altered, replayed.IsAmended = as, max(r.counterpart(tag.Branch), 0), altered, false
+	replayed.Name, replayed.Branch, replayed.Altered, replayed.IsAmended = as, r.wholeCounterpart(tag.Branch), altered, false
 	if tag.Target == nil {
 		replayed.Revision, replayed.Base = revision, 0
 	}
-	err = inside.Of(r.to).StoreTag(ctx, replayed, true)
+	err := inside.Of(r.to).StoreTag(ctx, replayed, true)
 	if errors.Is(err, stardust.StatusNotFound) { // the target has forgotten the revision
 		r.addConflict(Conflict{Name: name, Tag: true})
 		return nil
@@ -132,15 +112,12 @@ func (r *replayer) revisionFor(number int64) int64 {
 
 func (r *replayer) removeTag(ctx context.Context, name string) error {
 	removed := r.ourTags[name]
-	if removed.IsAutomatic && r.NodeOrNil(r.from.Tree().Get(removed.Branch)) == nil {
+	if removed.IsAutomatic && removed.Undone == 0 && r.NodeOrNil(r.from.Tree().Get(removed.Branch)) == nil {
 		return r.Err // the tag ends with its directory, and returns if the directory stays or comes back
 	}
 	delete(r.ourTags, name)
 	as, contested := r.targetTags[name]
-	isNeeded, err := r.isInUseByTarget(r.sharedBranchTags[name])
-	if err != nil {
-		return err
-	}
+	isNeeded := r.isInUseByTarget(r.sharedBranchTags[name])
 	_, isKept := r.keptBranches[removed.Branch]
 	if isKept && as != "" {
 		return nil

@@ -161,26 +161,19 @@ func stampOf(s *backups.Commit, run tree.RunInfo, message string) *commit.Replay
 
 // isCoveredByBackup reports whether a change lies within the destinations of the backup that is being restored.
 // It reports a conflict if the backup will lack the change because of a purge.
-func (s *commitStep) isCoveredByBackup(c *change) (bool, error) {
-	if s.restoring == nil {
-		return false, nil
-	}
-	isWithin := func(in stardust.Tree, node *stardust.Record) (bool, error) {
+func (s *commitStep) isCoveredByBackup(c *change) bool {
+	isWithin := func(in stardust.Tree, node *stardust.Record) bool {
 		if node == nil {
-			return true, nil
+			return true
 		}
-		at, err := pathOf(in, node.Entity)
-		return backups.IsWithin(at, s.restoring) && !s.restorer.IsEdited(at), err
+		at := s.PathOf(in, node.Entity)
+		return backups.IsWithin(at, s.restoring) && !s.restorer.IsEdited(at)
 	}
-	from, errFrom := isWithin(s.before, c.before)
-	to, errTo := isWithin(s.after, c.after)
-	err := cmp.Or(errFrom, errTo)
-	if err != nil || !from || !to || !s.restorer.TargetPurges.Removed(c.after) {
-		return from && to, err
+	isCovered := s.restoring != nil && isWithin(s.before, c.before) && isWithin(s.after, c.after)
+	if isCovered && s.restorer.TargetPurges.Removed(c.after) {
+		s.addConflict(Conflict{Name: s.PathOf(s.after, c.entity), Reason: ReasonPurged})
 	}
-	name, err := pathOf(s.after, c.entity)
-	s.addConflict(Conflict{Name: name, Reason: ReasonPurged})
-	return true, err
+	return isCovered
 }
 
 // matchByPath tells later commits which node of the target stands for each node of a restored backup.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/history/reads"
@@ -57,35 +58,50 @@ type changeInTarget struct {
 //
 // A step cannot tell this from its own three states: if both sides made the same change, the target's
 // node equals the source's, and the source's next change would undo the target's.
-func (r *replayer) targetChange(entity int64) (c changeInTarget, err error) {
+func (r *replayer) targetChange(entity int64) (c changeInTarget) {
 	entity = cmp.Or(r.replaced[entity], entity)
 	if r.agreed[entity] || entity <= 0 {
-		return c, nil
+		return c
 	}
 	c.now = r.NodeOrNil(r.theirs.Get(entity))
 	if c.now == nil {
-		return c, r.Err
+		return c
 	}
+	shared, isShared := r.sharedWork[entity]
 	entity = r.commonEntity(entity)
-	if entity <= r.common {
+	switch {
+	case isShared:
+		c.was, c.moved = shared.version, shared.isMoved
+	case entity <= r.common:
 		c.was = r.NodeOrNil(r.base.Get(entity))
 	}
 	if c.was == nil {
 		c.made, c.touched = true, true
-		return c, r.Err
+		return c
 	}
-	isReparented := c.was.Parent != r.commonEntity(c.now.Parent) && r.heirInTarget(c.was.Parent) != c.now.Parent
-	c.moved, c.rewritten = isReparented || c.was.Name != c.now.Name, c.was.Digest != c.now.Digest
+	if !isShared {
+		isReparented := c.was.Parent != r.commonEntity(c.now.Parent) && r.heirInTarget(c.was.Parent) != c.now.Parent
+		c.moved = isReparented || c.was.Name != c.now.Name
+	}
+	c.rewritten = c.was.Digest != c.now.Digest
 	isPatched := func() bool {
 		return !r.attributesOf(r.base, c.was).Settings().Equal(r.attributesOf(r.theirs, c.now).Settings())
 	}
-	isStoredAgain := c.was.Entity != c.now.Entity && c.now.Kind == stardust.KindFile && r.isMadeAnew(r.to, c.now.Entity)
+	isStoredAgain := !isShared && c.was.Entity != c.now.Entity && c.now.Kind == stardust.KindFile && r.isMadeAnew(r.to, c.now.Entity)
 	c.touched = c.moved || c.rewritten || isStoredAgain || *c.was != *c.now && isPatched()
-	return c, r.Err
+	return c
 }
 
-// targetTouched returns the [changeInTarget.touched] of a node of the target.
-func (r *replayer) targetTouched(entity int64) (bool, error) {
-	c, err := r.targetChange(entity)
-	return c.touched, err
+// findTargetEdits notes whether the target has edited its tree.
+func (r *replayer) findTargetEdits(ctx context.Context) error {
+	for t, err := range r.to.Transactions(r.common + 1) {
+		r.targetEdited = t.Forgotten || slices.ContainsFunc(t.Facts, func(f stardust.Fact) bool { return f.Entity != 0 })
+		if err != nil || r.targetEdited {
+			return err
+		}
+	}
+	return ctx.Err()
 }
+
+// commonEntity returns the entity that a node of the target had before a swap, a save or an undo made it anew.
+func (r *replayer) commonEntity(entity int64) int64 { return cmp.Or(r.origins[entity], entity) }

@@ -2,7 +2,6 @@ package replay
 
 import (
 	"cmp"
-	"context"
 	"slices"
 
 	"github.com/stardustdb/stardust"
@@ -32,61 +31,47 @@ func annotationOf(t *stardust.Transaction, attribute string) *stardust.Document 
 }
 
 // setAsideBatches decides which of the step's changes are left out with their batches.
-func (s *commitStep) setAsideBatches(ctx context.Context, t *stardust.Transaction) error {
+func (s *commitStep) setAsideBatches() {
 	read := s.readSet
 	s.readSet, s.pending = nil, pendingBatches{}
-	var isSetAside bool
+	isSetAside := s.undoesLeftOutMerge()
 	switch {
-	case s.undoesLeftOutMerge():
-		isSetAside = true
-		for _, c := range s.changes {
-			c.isSetAside = true
-		}
+	case isSetAside:
 	case read == nil:
-		return nil
+		return
 	case s.keepsToEntities:
-		isStale, err := s.isTransactionStale(ctx, t, read)
-		if err != nil {
-			return err
-		}
-		isSetAside, s.keepsCopies = isStale, true
-		for _, c := range s.changes {
-			c.isSetAside = isStale
-		}
-		for i := 0; isStale && i < len(s.merges); i++ {
-			s.keepBranchOf(ctx, s.merges[i])
+		isSetAside, s.keepsCopies = s.isTransactionStale(read), true
+		for i := 0; isSetAside && i < len(s.merges); i++ {
+			s.keepBranchOf(s.merges[i])
 		}
 	default:
-		aside, err := s.setAsideMerges(ctx, t)
-		if err != nil {
-			return err
-		}
-		isSetAside = len(aside) > 0
+		s.target.together = !s.setAsideMerges()
+		return
+	}
+	for _, c := range s.changes {
+		c.isSetAside = isSetAside
 	}
 	if isSetAside {
 		s.beforeLastLeftOut = s.applied
 	}
 	s.target.together = !isSetAside
-	return s.Err
 }
 
 // isTransactionStale reports whether the step, which has a program's transaction with some reads, conflicts with the target.
-func (s *commitStep) isTransactionStale(ctx context.Context, t *stardust.Transaction, read *readset.Set) (bool, error) {
+func (s *commitStep) isTransactionStale(read *readset.Set) bool {
 	for _, c := range s.changes {
 		if s.includesForgotten && c.before != nil { // a forgotten batch may have read the node
 			read.Nodes = append(read.Nodes, c.entity)
 		}
 	}
-	isStale, err := s.readsAreStale(read)
 	buildsOnMerge := slices.ContainsFunc(s.merges, func(m tree.MergeOf) bool { return s.hasUnmergedWork[m.Source] })
-	if err != nil || isStale || buildsOnMerge || slices.ContainsFunc(s.changes, s.buildsOnStaleState) {
-		return true, err
+	if s.readsAreStale(read) || buildsOnMerge || s.repeatsTheirMerge || slices.ContainsFunc(s.changes, s.buildsOnStaleState) {
+		return true
 	}
-	trial, err := s.trialStep(ctx, t)
-	return err != nil || slices.ContainsFunc(trial.changes, func(c *change) bool {
+	return slices.ContainsFunc(s.trialStep().changes, func(c *change) bool {
 		madeByBoth := c.before == nil && c.isRewritten() && !c.made
 		return c.conflicts() || madeByBoth
-	}), err
+	})
 }
 
 // buildsOnStaleState reports whether a change of the source builds on a state of its node that the
@@ -106,11 +91,8 @@ func (s *commitStep) buildsOnStaleState(c *change) bool {
 }
 
 // trialStep merges the step's commit without committing, and returns that step.
-func (s *commitStep) trialStep(ctx context.Context, t *stardust.Transaction) (*commitStep, error) {
-	trial, err := s.newStep(ctx, t, s.pendingBatches)
-	if err != nil {
-		return nil, err
-	}
+func (s *commitStep) trialStep() *commitStep {
+	trial := s.newStep(s.ctx, s.transaction, s.pendingBatches)
 	trial.isTrial = true
 	known := make(map[int64]int64)
 	trial.onNewCounterpart = func(entity int64) {
@@ -119,47 +101,43 @@ func (s *commitStep) trialStep(ctx context.Context, t *stardust.Transaction) (*c
 			known[entity] = s.nodes[entity]
 		}
 	}
-	err = trial.runPhases(ctx, trial.mergePhases())
+	trial.runPhases(trial.mergePhases()...)
 	for entity, counterpart := range known {
 		s.nodes[entity] = counterpart
 		if counterpart == 0 {
 			delete(s.nodes, entity)
 		}
 	}
-	return trial, err
+	return trial
 }
 
 // keepAsConflictCopy is placeNode for a change that is set aside. It keeps what the change has made or written in a
 // conflict copy, and leaves out the rest.
-func (s *commitStep) keepAsConflictCopy(c *change) error {
+func (s *commitStep) keepAsConflictCopy(c *change) {
 	if !s.keepsCopies || c.before != nil && !c.isRewritten() {
 		if c.after != nil && c.before != nil {
 			s.leaveOutAttributes(c)
 		}
 		c.dropped = c.clashes == nil || c.isMovedOrCreated()
-		return s.Err
+		return
 	}
 	c.conflict = KindContent
 	if c.now != nil && s.copies[c.entity] {
-		return s.updateNode(c)
+		s.updateNode(c)
+		return
 	}
-	to, gone, occupant, err := s.destination(c)
-	if err != nil {
-		return err
-	}
-	if !s.copies[c.after.Parent] || gone || occupant != nil {
-		to.Name = conflictName(to.Name, stardust.MaxNameLength)
-	}
+	to, occupant := s.destination(c)
+	s.createNodeAt(c, to, !s.copies[c.after.Parent] || occupant != nil)
 	s.copies[c.entity] = true
-	return s.createNodeAt(c, to, gone)
 }
 
 // recordReads remembers which nodes a batch of the source has read, so that its replay can check
 // them against the target.
 func (r *replayer) recordReads(t *stardust.Transaction) error {
 	nodes, rest := annotationOf(t, readset.NodesAnnotation), annotationOf(t, readset.Annotation)
-	if err := r.recordMerges(t, nodes != nil || rest != nil); err != nil || nodes == nil && rest == nil {
-		return err
+	r.recordMerges(t, nodes != nil || rest != nil)
+	if nodes == nil && rest == nil {
+		return r.Err
 	}
 	var set readset.Set
 	var err error
@@ -168,9 +146,8 @@ func (r *replayer) recordReads(t *stardust.Transaction) error {
 	}
 	if rest != nil {
 		// Between two kept revisions, a forget leaves only the last annotation of each kind.
-		hidesOthers, failed := r.followsForgotten(t)
-		err = cmp.Or(err, failed, rest.Decode(&set))
-		set.Everything = set.Everything || hidesOthers || nodes == nil
+		err = cmp.Or(err, rest.Decode(&set))
+		set.Everything = set.Everything || r.followsForgotten(t) || nodes == nil
 	}
 	r.readSet = cmp.Or(r.readSet, new(readset.Set))
 	r.readSet.Add(&set)
@@ -179,50 +156,36 @@ func (r *replayer) recordReads(t *stardust.Transaction) error {
 
 // followsForgotten reports whether the source has forgotten a commit of its own just before the
 // given commit.
-func (r *replayer) followsForgotten(t *stardust.Transaction) (bool, error) {
-	if t.ID-1 <= r.common {
-		return false, nil
-	}
+func (r *replayer) followsForgotten(t *stardust.Transaction) bool {
 	_, err := r.from.AsOf(t.ID - 1)
-	if reads.IsForgotten(err) {
-		return true, nil
+	if !reads.IsForgotten(err) {
+		r.Fail(err)
 	}
-	return false, err
+	return t.ID-1 > r.common && err != nil
 }
 
 // readsAreStale reports whether the target differs from the source in anything that a batch has read. If not, the
 // step's commit records the same reads, since it may have to be replayed again.
-func (s *commitStep) readsAreStale(read *readset.Set) (stale bool, err error) {
-	stale = read.Everything && s.targetEdited
+func (s *commitStep) readsAreStale(read *readset.Set) bool {
 	s.carried.Everything = read.Everything
-	// check runs a test on a node of the source that the target knows, and returns its entity there.
-	check := func(entity int64, isStale func(source, target int64) (bool, error)) (target int64) {
-		if stale || err != nil {
-			return 0
-		}
-		target, err = s.targetEntity(entity)
-		if err == nil {
-			stale, err = isStale(entity, target)
-		}
-		return target
-	}
+	stale := read.Everything && s.targetEdited
 	for _, entity := range read.Nodes {
-		target := check(entity, func(source, _ int64) (bool, error) { return s.isStale(source) })
-		s.carried.Nodes = append(s.carried.Nodes, max(target, 0))
+		s.carried.Nodes = append(s.carried.Nodes, max(s.targetEntity(entity), 0))
+		stale = stale || s.isStale(entity)
 	}
 	for _, directory := range read.Listed {
-		target := check(directory, s.isListingStale)
-		if target != noEntity {
+		target := s.targetEntity(directory)
+		if target != noEntity { // otherwise the directory itself is stale, or only the batch has made it
 			s.carried.Listed = append(s.carried.Listed, target)
+			stale = stale || s.isListingStale(directory, target)
 		}
 	}
 	for _, name := range read.Absent {
-		name.Parent = check(name.Parent, func(source, target int64) (bool, error) {
-			return s.isNameTakenInTarget(source, readset.Name{Parent: target, Hash: name.Hash})
-		})
-		s.carried.Absent = append(s.carried.Absent, name)
+		inTarget := readset.Name{Parent: s.targetEntity(name.Parent), Hash: name.Hash}
+		s.carried.Absent = append(s.carried.Absent, inTarget)
+		stale = stale || s.isNameTakenInTarget(name.Parent, inTarget)
 	}
-	return stale, err
+	return stale
 }
 
 // noEntity stands for the entity of a node that the target lacks.
@@ -230,27 +193,22 @@ const noEntity = -1
 
 // targetEntity returns the entity that a node of the source has in the target. For a directory that the
 // step makes, it is that of the directory with which it would be merged.
-func (s *commitStep) targetEntity(entity int64) (int64, error) {
+func (s *commitStep) targetEntity(entity int64) int64 {
 	if entity == 0 {
-		return 0, nil
+		return 0
 	}
-	now, err := s.nodeInTarget(entity)
+	now := s.nodeInTarget(entity)
 	if now != nil {
-		return now.Entity, nil
+		return now.Entity
 	}
-	if err != nil || !s.createsNode(entity) {
-		return noEntity, err
+	if s.createsNode(entity) {
+		made := s.bySource[entity].after
+		now = s.target.nodeAt(reads.Slot{Parent: s.targetEntity(made.Parent), Name: made.Name})
 	}
-	made := s.bySource[entity].after
-	parent, err := s.targetEntity(made.Parent)
-	if parent == noEntity {
-		return noEntity, err
-	}
-	now, err = s.target.nodeAt(reads.Slot{Parent: parent, Name: made.Name})
 	if now == nil || now.Kind == stardust.KindFile || s.byTarget[now.Entity] != nil {
-		return noEntity, err
+		return noEntity
 	}
-	return now.Entity, nil
+	return now.Entity
 }
 
 // createsNode reports whether a node of the source is created by the commit that is being replayed.
@@ -260,76 +218,60 @@ func (s *commitStep) createsNode(entity int64) bool {
 }
 
 // isStale reports whether a node that the source read is missing or different in the target.
-func (s *commitStep) isStale(entity int64) (bool, error) {
-	ours, err := recordOrNil(s.before.Get(entity))
+func (s *commitStep) isStale(entity int64) bool {
+	ours := s.NodeOrNil(s.before.Get(entity))
 	if ours == nil {
-		return false, err
+		return false
 	}
-	now, err := s.nodeInTarget(entity)
-	if now == nil || now.Digest != ours.Digest || s.differs[entity] {
-		return true, err
-	}
-	return s.targetTouched(now.Entity)
+	now := s.nodeInTarget(entity)
+	return now == nil || now.Digest != ours.Digest || s.differs[entity] || s.broughtBack[entity] || s.targetChange(now.Entity).touched
 }
 
 // isListingStale reports whether a directory has other children in the target than it had for the source.
-func (s *commitStep) isListingStale(source, target int64) (bool, error) {
-	if target == noEntity {
-		return false, nil // the directory itself is stale, or only the batch has made it
-	}
+func (s *commitStep) isListingStale(source, target int64) bool {
 	ours := 0
 	for child, err := range s.before.Children(source) {
 		if s.createsNode(source) {
 			break // a new directory had no children
 		}
-		stale := false
-		if err == nil {
-			stale, err = s.isStale(child.Entity)
-		}
-		if stale || err != nil {
-			return true, err
+		s.Fail(err)
+		if s.isStale(child.Entity) {
+			return true
 		}
 		ours++
 	}
 	for _, err := range s.target.Children(target) {
+		s.Fail(err)
 		ours--
-		if ours < 0 || err != nil {
-			return true, err
+		if ours < 0 {
+			return true
 		}
 	}
-	return false, nil
+	return false
 }
 
 // isNameTakenInTarget reports whether the target has a name that a directory of the source lacked.
-func (s *commitStep) isNameTakenInTarget(source int64, name readset.Name) (bool, error) {
-	if name.Parent == noEntity {
-		return false, nil
+func (s *commitStep) isNameTakenInTarget(source int64, name readset.Name) bool {
+	if name.Parent == noEntity || s.namesInTarget(name.Parent)[name] == "" {
+		return false
 	}
-	names, err := s.namesInTarget(name.Parent)
-	if err != nil || names[name] == "" {
-		return false, err
-	}
-	occupant, err := s.target.nodeAt(reads.Slot{Parent: name.Parent, Name: names[name]})
+	occupant := s.target.nodeAt(reads.Slot{Parent: name.Parent, Name: s.namesInTarget(name.Parent)[name]})
 	if occupant == nil {
-		return false, err
+		return false
 	}
 	// The batch itself may have freed the name.
 	c := s.byTarget[occupant.Entity]
-	return c == nil || c.before == nil || reads.SlotOf(c.before) != reads.Slot{Parent: source, Name: occupant.Name}, nil
+	return c == nil || c.before == nil || reads.SlotOf(c.before) != reads.Slot{Parent: source, Name: occupant.Name}
 }
 
 // namesInTarget returns the names that a directory of the target had before the replay.
-func (r *replayer) namesInTarget(directory int64) (map[readset.Name]string, error) {
-	if r.names[directory] != nil {
-		return r.names[directory], nil
-	}
-	names := make(map[readset.Name]string)
-	for child, err := range r.theirs.Children(directory) {
-		if _, err := recordOrNil(child, err); err != nil { // the replay may have made the directory
-			return nil, err
+func (r *replayer) namesInTarget(directory int64) map[readset.Name]string {
+	if r.names[directory] == nil {
+		r.names[directory] = make(map[readset.Name]string)
+		for child, err := range r.theirs.Children(directory) {
+			r.Succeeded(err) // the replay may have made the directory
+			r.names[directory][readset.NewName(directory, child.Name)] = child.Name
 		}
-		names[readset.NewName(directory, child.Name)] = child.Name
 	}
-	r.names[directory] = names
-	return names, nil
+	return r.names[directory]
 }

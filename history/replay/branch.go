@@ -22,7 +22,6 @@ import (
 	"slices"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/base/treepath"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/history/reads"
 	"github.com/stardustdb/stardust/internal/inside"
@@ -34,8 +33,6 @@ type branchState struct {
 	branches map[int64]bool
 	// sharedBranchTags maps the target's tags of common branches to those branches.
 	sharedBranchTags map[string]int64
-	// changedBranches caches the results of isChangedByTarget for common branches.
-	changedBranches map[int64]bool
 	// keptBranches has the branches of rule 3, each with the last revision that wrote a file in it. A discard can take
 	// many commits, as on a mount, so all later removals count as the discard.
 	keptBranches map[int64]int64
@@ -57,7 +54,7 @@ type branchState struct {
 func (r *replayer) findBranches(ctx context.Context) error {
 	r.branchState = branchState{
 		branches: make(map[int64]bool), sharedBranchTags: make(map[string]int64),
-		changedBranches: make(map[int64]bool), keptBranches: make(map[int64]int64), waitingTags: make(map[string]tree.Tag),
+		keptBranches: make(map[int64]int64), waitingTags: make(map[string]tree.Tag),
 		hasUnmergedWork: make(map[int64]bool), ourBranches: make(map[int64]bool), theirBranches: make(map[int64]bool),
 		ourNewBranches: make(map[int64]bool), theirNewBranches: make(map[int64]bool), leftOutHeads: make(map[mergeHead]bool),
 	}
@@ -94,18 +91,15 @@ func (r *replayer) findBranches(ctx context.Context) error {
 			r.addBranch(r.sharedBranchTags[tag.Name])
 		}
 	}
-	broughtBack := make(map[int64]bool)
+	isUndeleted := make(map[int64]bool)
 	for _, tag := range ours {
 		if tag.Branch > r.common && !r.isNewBranch(&tag) && r.NodeOrNil(r.from.Tree().Get(tag.Branch)) != nil {
-			broughtBack[r.commonTags[tag.Name].Branch] = true
+			isUndeleted[r.commonTags[tag.Name].Branch] = true
 		}
 	}
 	for branch := range r.branches {
-		if broughtBack[branch] {
-			continue
-		}
-		if err := r.keepIfDiscardedInUse(ctx, branch); err != nil {
-			return err
+		if !isUndeleted[branch] && r.NodeOrNil(r.from.Tree().Get(branch)) == nil && r.isInUseByTarget(branch) {
+			r.keptBranches[branch] = r.lastWriteIn(ctx, branch, r.base, r.common)
 		}
 	}
 	return nil
@@ -129,38 +123,38 @@ func (r *replayer) counterpart(entity int64) int64 {
 	return r.heirInTarget(entity)
 }
 
-// isChangedByTarget reports whether the target has changed anything in a branch, other than by a purge. For a new
-// branch of the source, it reports whether the target has made that directory too.
-func (r *replayer) isChangedByTarget(branch int64) (changed bool, _ error) {
-	if branch > r.common {
-		c, err := r.targetChange(r.counterpart(branch))
-		return c.now != nil && c.now.Entity != 0, err
+// wholeCounterpart is counterpart for a directory that a tag names. It returns zero for one that the replay has brought back,
+// which has only a part of the files.
+func (r *replayer) wholeCounterpart(directory int64) int64 {
+	if r.broughtBack[directory] {
+		return 0
 	}
-	changed, isKnown := r.changedBranches[branch]
-	if isKnown {
-		return changed, nil
+	return max(r.counterpart(directory), 0)
+}
+
+// isChangedByTarget reports whether the target has changed anything in a directory, other than by a purge. For a new
+// directory of the source, it reports whether the target has made that directory too.
+func (r *replayer) isChangedByTarget(directory int64) bool {
+	if directory > r.common {
+		return r.targetChange(r.counterpart(directory)).now != nil
 	}
-	at, err := pathIfExists(r.base, branch)
-	if at == "" {
-		return false, err
+	changed, isKnown := r.changedDirectories[directory]
+	if isKnown || r.pathIfExists(r.base, directory) == "" {
+		return changed
 	}
-	for pair, err := range r.theirs.Compare(r.base, at) {
-		switch {
-		case err != nil:
-		case pair.After == nil:
-			changed = !r.targetPurge.Takes(pair.Before.Entity, pair.Before.Revision)
-		default:
-			changed, err = r.targetTouched(pair.After.Entity)
-		}
-		if err != nil {
-			return false, err
+	for pair, err := range r.theirs.Compare(r.base, r.PathOf(r.base, directory)) {
+		r.Fail(err)
+		if pair.After == nil {
+			changed = err != nil || !r.targetPurge.Takes(pair.Before.Entity, pair.Before.Revision)
+		} else {
+			changed = r.targetChange(pair.After.Entity).touched
 		}
 		if changed {
 			break
 		}
 	}
-	r.changedBranches[branch] = changed
-	return changed, nil
+	r.changedDirectories[directory] = changed
+	return changed
 }
 
 // setTagOrWait replays the setting of a tag. A branch's tag waits while a forgotten batch is not replayed yet, since
@@ -184,82 +178,51 @@ func (r *replayer) setWaitingTags(ctx context.Context) error {
 }
 
 // wouldHideWork reports whether rule 1 leaves out the setting of a tag.
-func (r *replayer) wouldHideWork(tag tree.Tag) (bool, error) {
+func (r *replayer) wouldHideWork(tag tree.Tag) bool {
 	switch {
 	case tag.Branch == 0:
-		return false, nil
+		return false
 	case r.hasUnmergedWork[tag.Branch]:
-		return true, nil
+		return true
 	case r.beforeLastLeftOut >= tag.Branch && tag.Target == nil: // entities and revisions are numbered together, so the branch existed then
-		return true, nil
+		return true
 	case tag.Revision <= r.common, !r.branches[tag.Branch]: // both sides have that tree, or the branch begins here
-		return false, nil
+		return false
 	}
 	return r.isChangedByTarget(tag.Branch)
 }
 
 // alteredBranches returns the [tree.Tag.Altered] that a tag gets in the target (rule 2).
-func (r *replayer) alteredBranches(tag tree.Tag) ([]int64, error) {
+func (r *replayer) alteredBranches(tag tree.Tag) []int64 {
 	altered := make(map[int64]bool)
 	for _, branch := range tag.Altered { // from an earlier replay
 		altered[r.counterpart(branch)] = true
 	}
 	for branch := range r.branches {
-		if tag.Branch != 0 || tag.Revision <= r.common {
-			break
-		}
-		isAltered, err := r.differsFromSource(branch)
-		if err != nil {
-			return nil, err
-		}
-		if isAltered {
+		if tag.Branch == 0 && tag.Revision > r.common && (r.isChangedByTarget(branch) || r.hasConflictIn(branch)) {
 			altered[r.counterpart(branch)] = true
 		}
 	}
 	delete(altered, 0)
-	return slices.Sorted(maps.Keys(altered)), nil
-}
-
-// differsFromSource reports whether the target has changed a branch, or a change in it has met a conflict.
-func (r *replayer) differsFromSource(branch int64) (bool, error) {
-	changed, err := r.isChangedByTarget(branch)
-	if changed || err != nil {
-		return changed, err
-	}
-	at, err := pathIfExists(r.to.Tree(), r.counterpart(branch))
-	return at != "" && r.hasConflictIn(func(path string) bool { return treepath.Within(path, at) }), err
+	return slices.Sorted(maps.Keys(altered))
 }
 
 // isInUseByTarget reports whether the target still has a common branch, and has changed it or undone one of its merges.
 // The branch may be zero.
-func (r *replayer) isInUseByTarget(branch int64) (bool, error) {
-	at, err := pathIfExists(r.theirs, r.heirInTarget(branch))
-	if at == "" {
-		return false, err
+func (r *replayer) isInUseByTarget(branch int64) bool {
+	if r.pathIfExists(r.theirs, r.heirInTarget(branch)) == "" {
+		return false
 	}
 	for name, shared := range r.sharedBranchTags {
 		if shared == branch && r.theirTags[name].Revision < r.commonTags[name].Revision {
-			return true, nil
+			return true
 		}
 	}
 	return r.isChangedByTarget(branch)
 }
 
-// keepIfDiscardedInUse adds a common branch to keptBranches, if rule 3 applies to it.
-func (r *replayer) keepIfDiscardedInUse(ctx context.Context, branch int64) error {
-	ours, err := recordOrNil(r.from.Tree().Get(branch))
-	if ours != nil || err != nil {
-		return err
-	}
-	isInUse, err := r.isInUseByTarget(branch)
-	if isInUse {
-		r.keptBranches[branch], err = r.lastWriteIn(ctx, branch, r.base, r.common)
-	}
-	return err
-}
-
 // keepBranchOf notes that a merge is set aside, and keeps its branch if the source discards that later (rule 3).
-func (s *commitStep) keepBranchOf(ctx context.Context, merge tree.MergeOf) {
+func (s *commitStep) keepBranchOf(merge tree.MergeOf) {
 	if s.adjust != nil {
 		return
 	}
@@ -270,71 +233,53 @@ func (s *commitStep) keepBranchOf(ctx context.Context, merge tree.MergeOf) {
 	_, isKept := s.keptBranches[merge.Source]
 	isLostWithForgotten := s.includesForgotten && s.NodeOrNil(s.after.Get(merge.Source)) == nil
 	if !isKept && !isLostWithForgotten && merge.Source != 0 && s.NodeOrNil(s.from.Tree().Get(merge.Source)) == nil {
-		last, err := s.lastWriteIn(ctx, merge.Source, s.after, s.revision)
-		s.Fail(err)
-		s.keptBranches[merge.Source] = last
+		s.keptBranches[merge.Source] = s.lastWriteIn(s.ctx, merge.Source, s.after, s.revision)
 	}
 }
 
 // lastWriteIn returns the source's last revision after since that made or changed a file in a directory, or zero. before
 // is the tree at since.
-func (r *replayer) lastWriteIn(ctx context.Context, directory int64, before stardust.Tree, since int64) (last int64, _ error) {
+func (r *replayer) lastWriteIn(ctx context.Context, directory int64, before stardust.Tree, since int64) (last int64) {
 	for t, err := range r.from.Transactions(since + 1) {
-		if err != nil {
-			return 0, err
-		}
 		if t.Forgotten {
 			continue
 		}
-		then, err := r.from.AsOf(t.ID)
-		if err != nil {
-			return 0, err
+		then, errThen := r.from.AsOf(t.ID)
+		r.Fail(cmp.Or(err, errThen))
+		if r.Err != nil || r.pathIfExists(then.Tree(), directory) == "" {
+			break
 		}
 		after := then.Tree().WithContext(ctx)
-		at, err := pathIfExists(after, directory)
-		if at == "" {
-			return last, err
-		}
-		for pair, err := range after.Compare(before, at) {
-			if err != nil {
-				return 0, err
-			}
+		for pair, err := range after.Compare(before, r.PathOf(after, directory)) {
+			r.Fail(err)
 			if pair.After != nil && pair.After.Kind == stardust.KindFile {
 				last = t.ID
 			}
 		}
 		before = after
 	}
-	return last, nil
+	return last
 }
 
 // keptBranchOf returns the path of the branch with which a removed node stays (rule 3), or "".
-func (s *commitStep) keptBranchOf(c *change) (string, error) {
-	if len(s.keptBranches) == 0 {
-		return "", nil
-	}
-	for entity := c.entity; entity != 0; {
+func (s *commitStep) keptBranchOf(c *change) string {
+	for entity := c.entity; entity != 0 && len(s.keptBranches) > 0; {
 		lastWrite, isKept := s.keptBranches[entity]
 		if isKept && s.revision > lastWrite {
-			return pathOf(s.before, entity)
+			return s.PathOf(s.before, entity)
 		}
 		node, err := s.before.Get(entity)
-		if err != nil {
-			return "", err
-		}
+		s.Fail(err)
 		entity = node.Parent
 	}
-	return "", nil
+	return ""
 }
 
-// pathIfExists returns the path of a node. It returns "" for a missing node, for the entity zero, and with an error.
-func pathIfExists(in stardust.Tree, entity int64) (string, error) {
-	at, err := pathOf(in, max(entity, 0))
-	switch {
-	case entity <= 0, reads.IsAbsent(err):
-		return "", nil
-	case err != nil:
-		return "", err
+// pathIfExists returns the path of a node. It returns "" for a missing node and for the entity zero.
+func (r *replayer) pathIfExists(in stardust.Tree, entity int64) string {
+	at, err := reads.PathIn(in, max(entity, 0))
+	if !r.Succeeded(err) {
+		return ""
 	}
-	return at, nil
+	return at
 }

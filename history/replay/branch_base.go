@@ -29,7 +29,7 @@ func (r *replayer) hidesUndoneWork(tag, now *tree.Tag) bool {
 func (s *commitStep) wouldLoseBase(branch int64) bool {
 	for name, tag := range tagsSetBy(s.transaction, &s.Keeper) {
 		earlier := s.ourTags[name]
-		if tag == nil || tag.Target == nil || tag.Branch != branch || !s.continuesRecord(tag) || tag.Revision == earlier.Revision {
+		if !s.isMove(tag) || tag.Branch != branch {
 			continue
 		}
 		if s.theirNewBranches[s.counterpart(branch)] {
@@ -50,7 +50,7 @@ func (r *replayer) mayMoveTag(tag, earlier, now *tree.Tag) bool {
 	common, theirs := r.commonTags[tag.Name], r.theirTags[tag.Name]
 	if r.hasTargetMoved(earlier) {
 		areBothMerges := theirs.Revision > common.Revision && tag.Revision > earlier.Revision && theirs.Target != nil && now.Target != nil
-		if !areBothMerges || now.Target.Directory != r.counterpart(tag.Target.Directory) || r.hasRevisedCommonWork(&common, tag, &theirs) {
+		if !areBothMerges || now.Target.Directory != r.counterpart(tag.Target.Directory) || r.hasRevisedCommonWork(&common, tag) || !r.hasAllCommonWork(r.to, &common, theirs.Revision) {
 			return false
 		}
 	}
@@ -58,69 +58,55 @@ func (r *replayer) mayMoveTag(tag, earlier, now *tree.Tag) bool {
 	case tag.Revision <= r.common:
 		return true
 	case theirs.Revision > r.common:
-		return !r.hasChangedSince(theirs.Revision, theirs.Branch)
+		return !r.hasChanged(r.to, theirs.Branch, theirs.Revision, r.theirs)
 	}
-	isChanged, err := r.isChangedByTarget(common.Branch)
-	r.Fail(err)
-	return !isChanged || !r.hasChangedSince(r.common, theirs.Branch)
+	return !r.isChangedByTarget(common.Branch) || !r.hasChanged(r.to, theirs.Branch, r.common, r.theirs)
 }
 
-// branchAt is a branch's directory in one tree.
-type branchAt struct {
-	tree stardust.Tree
-	path string
+// hasAllCommonWork reports whether a common branch had, at a revision of a database, all that it has in the common revision.
+func (r *replayer) hasAllCommonWork(db *stardust.DB, common *tree.Tag, revision int64) bool {
+	return revision >= r.common || !r.hasChanged(db, common.Branch, revision, r.base)
 }
 
-// baseOf returns the base that a tag of a database records.
-func baseOf(db *stardust.DB, tag *tree.Tag) (branchAt, error) {
-	then, err := db.AsOf(tag.Revision)
+// hasRevisedCommonWork reports whether the source, before its merge, has changed work that was unmerged in the common
+// revision. The target's merge has published that work as it was, and the source's may have no change that takes it back.
+// The tags are those of the common revision and of that merge. A forgotten base gives true.
+func (r *replayer) hasRevisedCommonWork(common, ours *tree.Tag) bool {
+	head, err := r.from.AsOf(ours.Revision)
 	if err != nil {
-		return branchAt{}, err
-	}
-	at, err := reads.PathIn(then.Tree(), cmp.Or(tag.Base, tag.Branch))
-	return branchAt{then.Tree(), at}, err
-}
-
-// hasRevisedCommonWork reports whether either side, before its merge, has changed work that was unmerged in the common
-// revision. The other side's merge has published that work as it was, and the two merges need not conflict.
-// The tags are those of the common revision, the source and the target. A forgotten base gives true.
-func (r *replayer) hasRevisedCommonWork(common, ours, theirs *tree.Tag) bool {
-	base, errBase := baseOf(r.baseDB, common)
-	ourHead, errOurs := baseOf(r.from, ours)
-	theirHead, errTheirs := baseOf(r.to, theirs)
-	at, errPath := reads.PathIn(r.base, common.Branch)
-	if cmp.Or(errBase, errOurs, errTheirs, errPath) != nil {
 		return true
 	}
-	for pair, err := range inside.Of(r.baseDB).Compare(base.tree, base.path, r.base, at) {
-		stateIn := func(head branchAt) reads.State {
-			return r.StateToCopy(head.tree, r.NodeOrNil(head.tree.Resolve(path.Join(head.path, pair.Path))))
-		}
-		if err != nil {
-			return true
-		}
-		unmerged := r.StateToCopy(r.base, pair.After)
-		isWork := !unmerged.IsLike(r.StateToCopy(base.tree, pair.Before))
-		if isWork && !(unmerged.IsLike(stateIn(ourHead)) && unmerged.IsLike(stateIn(theirHead))) {
+	target := r.pathIfExists(r.base, ours.Target.Directory)
+	from, to := r.pathIfExists(r.base, common.Branch), r.pathIfExists(head.Tree(), cmp.Or(ours.Base, ours.Branch))
+	for pair, err := range inside.Of(r.from).Compare(r.base, from, head.Tree(), to) {
+		revised := r.StateToCopy(head.Tree(), pair.After)
+		isAsInTarget := revised.IsLike(r.StateToCopy(r.base, r.NodeOrNil(r.base.Resolve(path.Join(target, pair.Path)))))
+		if err != nil || !revised.IsLike(r.StateToCopy(r.base, pair.Before)) && (isWork(pair.Before, common) || isAsInTarget) {
 			return true
 		}
 	}
 	return false
 }
 
-// hasChangedSince reports whether the target had changed a branch since a revision, other than by moving the branch.
-func (r *replayer) hasChangedSince(revision, branch int64) bool {
-	then, err := r.to.AsOf(revision)
+// isWork reports whether a version, which may be nil, was written in a branch after the merge that its tag records.
+func isWork(version *stardust.Record, branch *tree.Tag) bool {
+	return version != nil && version.Revision > branch.Revision
+}
+
+// hasChanged reports whether a branch differs between a revision of a database and a later tree, other than by a move of the
+// branch. A forgotten revision gives true.
+func (r *replayer) hasChanged(db *stardust.DB, branch, revision int64, later stardust.Tree) bool {
+	then, err := db.AsOf(revision)
 	if err != nil {
 		return true
 	}
 	from, errFrom := reads.PathIn(then.Tree(), branch)
-	to, errTo := reads.PathIn(r.theirs, branch)
+	to, errTo := reads.PathIn(later, branch)
 	if cmp.Or(errFrom, errTo) != nil {
 		return true
 	}
-	for pair, err := range inside.Of(r.to).Compare(then.Tree(), from, r.theirs, to) {
-		if err != nil || !r.StateToCopy(then.Tree(), pair.Before).IsLike(r.StateToCopy(r.theirs, pair.After)) {
+	for pair, err := range inside.Of(db).Compare(then.Tree(), from, later, to) {
+		if err != nil || !r.StateToCopy(then.Tree(), pair.Before).IsLike(r.StateToCopy(later, pair.After)) {
 			return true
 		}
 	}

@@ -37,17 +37,14 @@ type tagRecords struct {
 }
 
 func (r *replayer) findTagRecords(context.Context) error {
-	byName := func(db *stardust.DB, at stardust.Tree) map[string]tree.Tag {
-		tags, err := inside.Of(db).TagsIn(at)
+	r.commonTags, r.theirTags = r.tagsByName(r.baseDB, r.base), r.tagsByName(r.to, r.theirs)
+	r.ourTags, r.lacksBase, r.targetTags = maps.Clone(r.commonTags), make(map[string]bool), make(map[string]string)
+	for t, err := range r.to.Transactions(r.common + 1) {
 		r.Fail(err)
-		all := make(map[string]tree.Tag)
-		for _, tag := range tags {
-			all[tag.Name] = tag
+		for _, name := range t.TagNames() {
+			r.targetTags[name] = ""
 		}
-		return all
 	}
-	r.commonTags, r.theirTags = byName(r.baseDB, r.base), byName(r.to, r.theirs)
-	r.ourTags, r.lacksBase = maps.Clone(r.commonTags), make(map[string]bool)
 	for name, tag := range r.theirTags {
 		if !tag.Time.Equal(r.commonTags[name].Time) {
 			r.targetTags[name] = "" // a forget may have left only a later amendment in the log
@@ -55,6 +52,16 @@ func (r *replayer) findTagRecords(context.Context) error {
 		}
 	}
 	return r.Err
+}
+
+func (r *replayer) tagsByName(db *stardust.DB, at stardust.Tree) map[string]tree.Tag {
+	tags, err := inside.Of(db).TagsIn(at)
+	r.Fail(err)
+	all := make(map[string]tree.Tag)
+	for _, tag := range tags {
+		all[tag.Name] = tag
+	}
+	return all
 }
 
 // continuesRecord reports whether a tag of the source is a move or an amendment of the one that it replaces, and neither
@@ -67,6 +74,11 @@ func (r *replayer) continuesRecord(tag *tree.Tag) bool {
 	return exists && (earlier.Branch == tag.Branch || earlier.Created.Equal(tag.Created))
 }
 
+// isMove reports whether a merge or an undo has moved a tag of the source to the given value, which may be nil.
+func (r *replayer) isMove(tag *tree.Tag) bool {
+	return tag != nil && tag.Target != nil && r.continuesRecord(tag) && tag.IsMovedFrom(new(r.ourTags[tag.Name]))
+}
+
 // continuedRecord returns the edit of the target's tag that repeats a move or an amendment. Its New is nil if the tag
 // stays as it is. own is the source's commit that is being replayed and not yet committed, or zero.
 func (r *replayer) continuedRecord(tag tree.Tag, own int64) commit.TagEdit {
@@ -76,9 +88,7 @@ func (r *replayer) continuedRecord(tag tree.Tag, own int64) commit.TagEdit {
 	stored := r.tagInTarget(tag.Name)
 	isUndo := tag.Revision < earlier.Revision && !r.hasUnmergedWork[tag.Branch]
 	if isUndo && r.hidesUndoneWork(&tag, stored) {
-		at, err := pathIfExists(r.from.Tree(), tag.Branch)
-		r.Fail(err)
-		r.addConflict(Conflict{Name: at, Reason: ReasonUndo})
+		r.addConflict(Conflict{Name: r.pathIfExists(r.from.Tree(), tag.Branch), Reason: ReasonUndo})
 	}
 	if stored == nil {
 		return edit
@@ -87,9 +97,11 @@ func (r *replayer) continuedRecord(tag tree.Tag, own int64) commit.TagEdit {
 	next := now
 	next.IsAmended = true
 	switch {
-	case tag.Revision == earlier.Revision:
+	case !tag.IsMovedFrom(&earlier):
 		if now.Revision == replayed.Revision && now.Target != nil && replayed.Target != nil {
-			next.Branch, next.Base, next.Target = replayed.Branch, replayed.Base, replayed.Target
+			next.Branch, next.Base, next.Target, next.Fallbacks = replayed.Branch, replayed.Base, replayed.Target, replayed.Fallbacks
+		} else if tag.Branch != earlier.Branch && replayed.Branch != now.Branch { // an undo has brought the branch back
+			next.Branch, next.Base = replayed.Branch, cmp.Or(now.Base, now.Branch)
 		}
 		next.Merged = max(now.Merged, replayed.Merged)
 	case r.hasUnmergedWork[tag.Branch] && !r.lacksBase[tag.Name]:
@@ -106,7 +118,7 @@ func (r *replayer) continuedRecord(tag tree.Tag, own int64) commit.TagEdit {
 	case r.hasUnmergedWork[tag.Branch] || !r.mayMoveTag(&tag, &earlier, &now):
 		replayed.Unclear = r.revisionAfter(tree.ThisCommit, own)
 		r.addConflict(Conflict{Name: edit.Name, Tag: true, Reason: ReasonBranch})
-	case tag.Revision > r.common || now.Revision < tag.Revision || tag.Revision < earlier.Revision:
+	case tag.Revision > r.common || now.Revision < tag.Revision || tag.Revision <= earlier.Revision:
 		next = replayed
 		next.Name, next.Time, next.Origin, next.IsAmended = edit.Name, inside.Of(r.to).Now().UTC(), now.Origin, false
 		r.noteLackOfBase(&tag)
@@ -154,6 +166,11 @@ func (r *replayer) renumbered(tag tree.Tag, own int64) tree.Tag {
 	case tag.Revision != own:
 		replayed.Revision = r.revisionFor(tag.Revision)
 	}
+	for i, f := range tag.Fallbacks {
+		if f.Revision <= r.common {
+			replayed.Fallbacks[i].Base = f.Base
+		}
+	}
 	if replayed.Base == replayed.Branch {
 		replayed.Base = 0
 	}
@@ -169,7 +186,7 @@ func (r *replayer) renumbered(tag tree.Tag, own int64) tree.Tag {
 
 // counterpartOrNone is counterpart for a tag, in which zero would be the root.
 func (r *replayer) counterpartOrNone(entity int64) int64 {
-	return cmp.Or(max(r.counterpart(entity), 0), r.common) // no node has a revision's number
+	return cmp.Or(r.wholeCounterpart(entity), r.common) // no node has a revision's number
 }
 
 // revisionAfter returns a revision of the target that has the changes of a revision of the source, and no earlier one than
@@ -200,12 +217,12 @@ func (r *replayer) noteLackOfBase(tag *tree.Tag) {
 }
 
 // moveTagsInCommit repeats the moves of a merge or an undo in the step's own commit, so that an undo takes back both.
-func (s *commitStep) moveTagsInCommit(context.Context) error {
+func (s *commitStep) moveTagsInCommit() {
 	if s.adjust != nil || len(s.waitingTags) > 0 {
-		return nil
+		return
 	}
-	for name, tag := range tagsSetBy(s.transaction, &s.Keeper) {
-		if tag == nil || tag.Target == nil || !s.continuesRecord(tag) || tag.Revision == s.ourTags[name].Revision {
+	for _, tag := range tagsSetBy(s.transaction, &s.Keeper) {
+		if !s.isMove(tag) {
 			continue
 		}
 		if s.counterpart(tag.Branch) < 0 || s.counterpart(tag.Target.Directory) < 0 { // the step makes that directory
@@ -216,7 +233,6 @@ func (s *commitStep) moveTagsInCommit(context.Context) error {
 			s.Fail(inside.Of(s.target.batchForEdit()).EditTag(edit))
 		}
 	}
-	return s.Err
 }
 
 // continueRecord repeats a move or an amendment of a tag by a commit of its own, unless the step has done that.
@@ -229,10 +245,6 @@ func (r *replayer) continueRecord(ctx context.Context, tag tree.Tag) error {
 	if r.Err != nil || edit.New == nil {
 		return r.Err
 	}
-	return r.commitTagEdit(ctx, edit)
-}
-
-func (r *replayer) commitTagEdit(ctx context.Context, edit commit.TagEdit) error {
 	b := r.to.Tree().WithContext(ctx).NewBatch(&stardust.BatchOptions{Separable: true})
 	_ = inside.Of(b).EditTag(edit) // the commit returns its error
 	_, err := b.Commit()

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/base/treepath"
 	"github.com/stardustdb/stardust/internal/history/reads"
 )
 
@@ -62,7 +63,7 @@ const (
 	// ReasonBranch: it is a branch or the tag of one, and stays as the target has it. The source's change would have made
 	// later merges skip work, or remove files.
 	ReasonBranch = "branch"
-	// ReasonMerge: both changed it, so the source's merge was left out as a whole. KeptAs is the branch, which still has
+	// ReasonMerge: the target has another version of it, so the source's merge was left out as a whole. KeptAs is the branch, which still has
 	// all that work, and OtherAt the directory into which to merge it again.
 	ReasonMerge = "merge"
 	// ReasonSharedBranch: it is a branch that the target has changed or replaced, so the source's merge was left out as a
@@ -71,6 +72,9 @@ const (
 	// ReasonUndo: it is a branch of which the source has undone a merge, and which the target has merged again or deleted.
 	// The undo stays, but no later merge offers the undone changes.
 	ReasonUndo = "undo"
+	// ReasonFollowsLeftOut: the source's change builds on its own merge or transaction, which was left out. The target has
+	// changed nothing there, so Kind says only how the two versions differ.
+	ReasonFollowsLeftOut = "follows_left_out"
 	// ReasonPartlyRemoved: the source removed the directory. It stays, with only what the target has changed in it.
 	ReasonPartlyRemoved = "partly_removed"
 )
@@ -83,7 +87,7 @@ const (
 	KindName = "name"
 	// KindRemoved: the target removed a node that the source has changed.
 	KindRemoved = "removed"
-	// KindDirectory: the target removed the directory into which the source has put a node.
+	// KindDirectory: the target removed the directory into which the source has put a node. The replay has brought it back.
 	KindDirectory = "directory"
 	// KindMove: the source's move is left out, since the target has moved the node or its destination.
 	KindMove = "move"
@@ -114,22 +118,20 @@ func (r *replayer) addConflict(c Conflict) {
 	}
 }
 
-// hasConflictIn reports whether a conflict so far is about a node whose path satisfies a test.
-func (r *replayer) hasConflictIn(isWithin func(path string) bool) bool {
-	return slices.ContainsFunc(r.conflicts, func(c *openConflict) bool { return !c.isSettled && !c.Tag && isWithin(c.Name) })
+// hasConflictIn reports whether a conflict so far is about a node in a directory of the source.
+func (r *replayer) hasConflictIn(directory int64) bool {
+	top := r.pathIfExists(r.to.Tree(), r.counterpart(directory))
+	return top != "" && slices.ContainsFunc(r.conflicts, func(c *openConflict) bool { return !c.isSettled && !c.Tag && treepath.Within(c.Name, top) })
 }
 
 // finishConflicts moves the conflicts that are not settled into the report.
 func (r *replayer) finishConflicts(ctx context.Context) error {
 	now := r.to.Tree().WithContext(ctx)
-	var keeper reads.Keeper
 	pathOf := func(entity int64) string {
 		for r.replacements[entity] != 0 {
 			entity = r.replacements[entity]
 		}
-		at, err := pathIfExists(now, entity)
-		keeper.Fail(err)
-		return at
+		return r.pathIfExists(now, entity)
 	}
 	for _, c := range r.conflicts {
 		if !c.isSettled {
@@ -139,11 +141,11 @@ func (r *replayer) finishConflicts(ctx context.Context) error {
 	}
 	r.conflicts = nil
 	clear(r.open)
-	return keeper.Err
+	return r.Err
 }
 
 // recordConflicts settles and opens the conflicts of a committed step.
-func (s *commitStep) recordConflicts(context.Context) error {
+func (s *commitStep) recordConflicts() {
 	for _, c := range s.changes {
 		s.passOnConflicts(c)
 		if c.made && (c.conflict != "" || s.copies[c.after.Parent]) {
@@ -152,13 +154,15 @@ func (s *commitStep) recordConflicts(context.Context) error {
 		if c.made && c.isSetAside {
 			delete(s.open, c.entity) // later changes go to the new copy, and so cannot settle the conflicts of the former node
 		}
+		if c.isSetAside && c.before == nil && c.now == nil {
+			s.neverArrived[c.entity] = true
+		}
 		s.settleConflicts(c)
 		if c.conflicts() {
 			s.differs[c.entity] = true
 			s.openConflicts(c)
 		}
 	}
-	return s.Err
 }
 
 // passOnConflicts keeps the conflicts of a saved file apart from those of its backup and its temporary file. The file's
@@ -209,18 +213,14 @@ func (s *commitStep) settleConflicts(c *change) {
 
 // openConflicts records the conflicts that a change has met.
 func (s *commitStep) openConflicts(c *change) {
-	if c.keptBranch != "" {
-		s.addConflict(Conflict{Name: c.keptBranch, Reason: ReasonBranch})
+	if c.after == nil && !c.isSetAside && !c.isRemoved && s.keptBranchOf(c) != "" {
+		s.addConflict(Conflict{Name: s.keptBranchOf(c), Reason: ReasonBranch})
 		return
 	}
 	if c.isSetAside && !s.keepsCopies {
 		return // the merge's own conflict stands for all its changes
 	}
-	in := s.after
-	if c.after == nil {
-		in = s.before
-	}
-	name := s.PathOf(in, c.entity)
+	name := s.pathInSource(c)
 	var reason string
 	switch {
 	case c.leftOut != "":
@@ -245,10 +245,35 @@ func (s *commitStep) openConflicts(c *change) {
 	case c.conflict == "", c.conflict == KindName && s.open[c.entity][conflictKey{kind: KindContent}] != nil:
 		return
 	}
-	if reason != "" { // the reason says it all
+	switch {
+	case s.followsLeftOutBatch(c):
+		conflict.Reason = ReasonFollowsLeftOut
+	case reason != "": // the reason says it all
 		conflict.Kind, conflict.other = "", 0
 	}
 	s.openConflict(c, conflict)
+}
+
+// followsLeftOutBatch reports whether the target has no part in a change's conflict, which then comes from an earlier batch
+// that was left out.
+func (s *commitStep) followsLeftOutBatch(c *change) bool {
+	switch {
+	case s.beforeLastLeftOut == 0, c.isSetAside, c.conflict == "", c.conflict == KindMove, c.conflict == KindDirectory:
+		return false
+	case c.conflict == KindRemoved:
+		return s.neverArrived[c.entity]
+	}
+	other := cmp.Or(c.other, c.now)
+	isCommonDirectory := other.Kind != stardust.KindFile && other.Entity > 0 && s.commonEntity(other.Entity) <= s.common
+	return !s.targetChange(other.Entity).touched && !(isCommonDirectory && s.isChangedByTarget(s.commonEntity(other.Entity)))
+}
+
+// pathInSource returns the path that a node has after its change, or had before its removal.
+func (s *commitStep) pathInSource(c *change) string {
+	if c.after == nil {
+		return s.PathOf(s.before, c.entity)
+	}
+	return s.PathOf(s.after, c.entity)
 }
 
 // openConflict records a conflict of a change's node, in place of an earlier one of the same kind. Nothing settles the

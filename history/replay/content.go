@@ -1,11 +1,8 @@
 package replay
 
 import (
-	"cmp"
-	"context"
-	"encoding/json"
-	"fmt"
 	"maps"
+	"slices"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/attributes"
@@ -13,7 +10,7 @@ import (
 )
 
 // uploadContent publishes the content that the target lacks.
-func (s *commitStep) uploadContent(ctx context.Context) error {
+func (s *commitStep) uploadContent() {
 	var needing []*change
 	var digests []stardust.Digest
 	for _, c := range s.changes {
@@ -23,34 +20,31 @@ func (s *commitStep) uploadContent(ctx context.Context) error {
 			needing, digests = append(needing, c), append(digests, c.after.Digest)
 		}
 	}
-	expired, err := Payloads(ctx, s.from, s.to, digests)
+	expired, err := Payloads(s.ctx, s.from, s.to, digests)
 	for _, c := range needing {
 		if expired[c.after.Digest] {
 			c.leftOut = ReasonExpired
 		}
 	}
-	return cmp.Or(err, s.requireContent())
+	s.Fail(err)
+	if s.adjust != nil && slices.ContainsFunc(needing, func(c *change) bool { return c.leftOut != "" }) { // a Stepper commits no step in part
+		s.Fail(&stardust.Error{Status: stardust.StatusNotFound, Code: stardust.CodeForgotten, Op: "replay", Message: "some content has expired"})
+	}
 }
 
 // updateNodes gives the nodes that the target had their new content and attributes.
-func (s *commitStep) updateNodes(context.Context) error {
+func (s *commitStep) updateNodes() {
 	for _, c := range s.changes {
-		if c.after == nil || c.now == nil || c.made || c.leftOut != "" || c.isSetAside {
-			continue
-		}
-		if err := s.updateNode(c); err != nil {
-			return err
-		}
-		if err := s.commitPart(); err != nil {
-			return err
+		if c.after != nil && c.now != nil && !c.made && c.leftOut == "" && !c.isSetAside {
+			s.updateNode(c)
+			s.commitPart()
 		}
 	}
-	return nil
 }
 
-func (s *commitStep) updateNode(c *change) error {
+func (s *commitStep) updateNode(c *change) {
 	committed := func(node *stardust.Record) attributes.Set {
-		return s.Attributes(s.target.Attributes(s.target.committedEntity(node)))
+		return s.Attributes(s.target.Tree.Attributes(s.target.committedEntity(node)))
 	}
 	stored := committed(c.now)
 	present := stored
@@ -63,7 +57,7 @@ func (s *commitStep) updateNode(c *change) error {
 		digest = c.after.Digest
 	}
 	if s.Err != nil || digest == c.now.Digest && c.replaced == nil && merged.Equal(stored) {
-		return s.Err
+		return
 	}
 	for name := range stored {
 		_, stays := merged[name]
@@ -71,15 +65,14 @@ func (s *commitStep) updateNode(c *change) error {
 			merged[name] = nil // which removes the attribute
 		}
 	}
-	document, errDocument := stardust.Parse(merged.JSON(), stardust.JSON)
-	path, errPath := s.target.path(reads.SlotOf(c.now))
-	if err := cmp.Or(errDocument, errPath); err != nil {
-		return err
-	}
+	document, err := stardust.Parse(merged.JSON(), stardust.JSON)
+	s.Fail(err)
+	path := s.target.path(reads.SlotOf(c.now))
 	if c.now.Kind == stardust.KindDirectory {
-		return s.target.batchForEdit().Mkdir(path, &stardust.MkdirOptions{Attributes: document})
+		s.Fail(s.target.batchForEdit().Mkdir(path, &stardust.MkdirOptions{Attributes: document}))
+	} else {
+		s.Fail(s.target.batchForEdit().PutPublished(path, digest, &stardust.PutOptions{Attributes: document}))
 	}
-	return s.target.batchForEdit().PutPublished(path, digest, &stardust.PutOptions{Attributes: document})
 }
 
 // mergeAttributes returns the attributes that a node of the target has after a change, and records the clashes.
@@ -123,7 +116,7 @@ func (s *commitStep) leaveOutAttributes(c *change) {
 	before, after := s.attributesOf(c.beforeIn, c.before), s.attributesOf(s.after, c.after)
 	var present attributes.Set
 	if c.now != nil {
-		present = s.Attributes(s.target.Attributes(s.target.committedEntity(c.now)))
+		present = s.Attributes(s.target.Tree.Attributes(s.target.committedEntity(c.now)))
 	}
 	c.mergedAttributes = attributes.DifferingNames(before, after)
 	for _, name := range c.mergedAttributes {
@@ -143,23 +136,4 @@ func (r *replayer) attributesOf(tree stardust.Tree, node *stardust.Record) attri
 		return make(attributes.Set)
 	}
 	return r.Attributes(tree.Attributes(node.Entity))
-}
-
-// attributesOfNew returns the attributes of a node that is to be created. If its directory is gone, the node loses
-// all permissions for group and others, since the directory may have been what kept it private.
-func (s *commitStep) attributesOfNew(c *change, isParentMissing bool) (*stardust.Document, error) {
-	if !isParentMissing {
-		return s.after.AttributesToCopy(c.entity, true)
-	}
-	all := s.attributesOf(s.after, c.after)
-	kept, err := s.after.FileAttributes(c.entity)
-	if err := cmp.Or(s.Err, err); err != nil {
-		return nil, err
-	}
-	file := attributes.MembersOf(all[attributes.NameFile])
-	if kept.HasMode && file != nil {
-		file["mode"], _ = json.Marshal(fmt.Sprintf("%04o", uint32(kept.Mode.Perm()&0o700))) // a string cannot fail to marshal
-		all[attributes.NameFile] = file.JSON()
-	}
-	return stardust.Parse(all.JSON(), stardust.JSON)
 }

@@ -11,7 +11,6 @@ package replay
 
 import (
 	"cmp"
-	"context"
 	"slices"
 
 	"github.com/stardustdb/stardust"
@@ -28,15 +27,18 @@ type pendingBatches struct {
 	hasTransaction bool
 }
 
-// recordMerges notes the merges that a commit tells of. isBatch says that the commit has the annotations of a batch.
-func (r *replayer) recordMerges(t *stardust.Transaction, isBatch bool) error {
-	var mark tree.Merge
+// mergesOf returns what a commit says of its merges, and of some earlier ones.
+func (r *replayer) mergesOf(t *stardust.Transaction) (mark tree.Merge) {
 	annotation := annotationOf(t, tree.AttributeMerge)
 	if annotation != nil {
-		if err := annotation.Decode(&mark); err != nil {
-			return err
-		}
+		r.Fail(annotation.Decode(&mark))
 	}
+	return mark
+}
+
+// recordMerges notes the merges that a commit tells of. isBatch says that the commit has the annotations of a batch.
+func (r *replayer) recordMerges(t *stardust.Transaction, isBatch bool) {
+	mark := r.mergesOf(t)
 	for _, merge := range mark.Merges {
 		if merge.Revision > r.applied && !slices.Contains(r.pending.merges, merge) {
 			r.pending.merges = append(r.pending.merges, merge)
@@ -46,15 +48,12 @@ func (r *replayer) recordMerges(t *stardust.Transaction, isBatch bool) error {
 	if isBatch {
 		r.pending.hasTransaction = !mark.IsAlone || mark.LastTransaction > r.applied || r.adjust != nil
 	}
-	return nil
 }
 
-// setAsideMerges sets aside the changes of the step's merges that meet a conflict, and returns those merges.
-func (s *commitStep) setAsideMerges(ctx context.Context, t *stardust.Transaction) (aside []tree.MergeOf, _ error) {
-	trial, err := s.trialStep(ctx, t)
-	if err != nil {
-		return nil, err
-	}
+// setAsideMerges sets aside the changes of the step's merges that meet a conflict, and reports whether there are such merges.
+func (s *commitStep) setAsideMerges() bool {
+	var aside []tree.MergeOf
+	trial := s.trialStep()
 	conflicts := make(map[int64][]*change) // by the revision of the merge
 	for _, c := range trial.changes {
 		if c.conflicts() {
@@ -68,8 +67,7 @@ func (s *commitStep) setAsideMerges(ctx context.Context, t *stardust.Transaction
 		if isClean && (s.includesForgotten || !s.wouldLoseBase(merge.Source)) {
 			continue
 		}
-		branch, err := pathIfExists(s.to.Tree(), s.counterpart(merge.Source))
-		s.Fail(err)
+		branch := s.pathIfExists(s.to.Tree(), s.wholeCounterpart(merge.Source))
 		s.keepsCopies = s.keepsCopies || branch == ""
 		if isClean {
 			s.addConflict(Conflict{Name: s.PathOf(s.after, merge.Source), Reason: ReasonSharedBranch, KeptAs: branch, OtherAt: cmp.Or(s.PathOf(s.after, merge.Target), "/")})
@@ -79,14 +77,14 @@ func (s *commitStep) setAsideMerges(ctx context.Context, t *stardust.Transaction
 				s.reportSetAsideMerge(c, merge, branch)
 			}
 		}
-		aside = append(aside, merge)
-		s.keepBranchOf(ctx, merge)
+		aside, s.beforeLastLeftOut = append(aside, merge), s.applied
+		s.keepBranchOf(merge)
 		s.noteLeftOutHead(merge.Source)
 	}
 	for _, c := range s.changes {
 		c.isSetAside = len(aside) > 0 && slices.ContainsFunc(aside, func(m tree.MergeOf) bool { return m.Revision == s.revisionOf(c) })
 	}
-	return aside, s.Err
+	return len(aside) > 0
 }
 
 // mergeHead is a branch as of the revision that a merge has published.
@@ -101,10 +99,15 @@ func (s *commitStep) noteLeftOutHead(branch int64) {
 	}
 }
 
+// isUndo reports whether the step has nothing but an undo.
+func (s *commitStep) isUndo() bool {
+	run := s.transaction.Run()
+	return run != nil && run.Command == commandUndo && !s.includesForgotten
+}
+
 // undoesLeftOutMerge reports whether the step is the undo of a merge that was set aside, or the undo of such an undo.
 func (s *commitStep) undoesLeftOutMerge() bool {
-	run := s.transaction.Run()
-	if run == nil || run.Command != commandUndo || s.includesForgotten {
+	if !s.isUndo() {
 		return false
 	}
 	for name, tag := range tagsSetBy(s.transaction, &s.Keeper) {
@@ -131,8 +134,7 @@ func (s *commitStep) revisionOf(c *change) int64 {
 	}
 	// The source has no trace of the removed node. A merge into its directory may have removed it.
 	for _, merge := range s.merges {
-		target, err := pathIfExists(s.before, merge.Target)
-		s.Fail(err)
+		target := s.pathIfExists(s.before, merge.Target)
 		if target != "" && treepath.Within(s.PathOf(s.before, c.entity), target) {
 			return merge.Revision
 		}
@@ -145,20 +147,16 @@ func (s *commitStep) reportSetAsideMerge(c *change, merge tree.MergeOf, branch s
 	if s.keepsCopies {
 		return
 	}
-	in := s.after
-	if c.after == nil {
-		in = s.before
-	}
 	target, err := pathOf(s.after, merge.Target)
 	s.Succeeded(err)
-	s.addConflict(Conflict{Name: s.PathOf(in, c.entity), Reason: ReasonMerge, KeptAs: branch, OtherAt: target})
+	s.addConflict(Conflict{Name: s.pathInSource(c), Reason: ReasonMerge, KeptAs: branch, OtherAt: target})
 }
 
 // markAsMerge makes the step's commit say which merges it repeats, since it may be replayed or undone in turn. A Stepper
 // moves no tag, so it marks the tag of each merged branch as unclear instead.
-func (s *commitStep) markAsMerge(context.Context) error {
+func (s *commitStep) markAsMerge() {
 	if !s.target.together {
-		return nil
+		return
 	}
 	for _, merge := range s.merges {
 		replayed := tree.MergeOf{Source: max(s.counterpart(merge.Source), 0), Target: max(s.counterpart(merge.Target), 0)}
@@ -175,5 +173,4 @@ func (s *commitStep) markAsMerge(context.Context) error {
 			}
 		}
 	}
-	return nil
 }

@@ -2,9 +2,7 @@ package replay
 
 import (
 	"cmp"
-	"context"
 	"crypto/rand"
-	"errors"
 	"strings"
 
 	"github.com/stardustdb/stardust"
@@ -48,71 +46,48 @@ func (c *change) isRewrittenByBoth() bool {
 // parkMovedNodes temporarily moves to the root each node that will get a new name or directory. Then their names are free, and
 // they are in no directory that is removed or moved. A batch commits only the difference that it makes, so nobody
 // sees them there.
-func (s *commitStep) parkMovedNodes(context.Context) error {
+func (s *commitStep) parkMovedNodes() {
 	for _, c := range s.changes {
 		if c.now == nil || c.after == nil || c.leftOut != "" || c.isSetAside || !c.isMovedOrCreated() || c.isRewrittenByBoth() || c.theirs.made || c.theirs.moved {
 			continue
 		}
-		exists, err := s.willHaveDirectory(c.after.Parent)
-		if exists {
+		parent := s.bySource[c.after.Parent]
+		if parent != nil && parent.before == nil && parent.leftOut == "" || !s.isRemovedDirectory(c.after.Parent) {
 			c.parked = new(reads.SlotOf(c.now))
-			c.now, err = s.target.move(c.now, reads.Slot{Name: conflictName(c.now.Name, stardust.MaxNameLength)})
-		}
-		if err != nil {
-			return err
+			c.now = s.target.move(c.now, reads.Slot{Name: conflictName(c.now.Name, stardust.MaxNameLength)})
 		}
 	}
-	return nil
-}
-
-// willHaveDirectory reports whether the target has a directory of the source, or gets it in this step.
-func (s *commitStep) willHaveDirectory(entity int64) (bool, error) {
-	c := s.bySource[entity]
-	if entity == 0 || c != nil && c.before == nil && c.leftOut == "" {
-		return true, nil
-	}
-	directory, err := s.nodeInTarget(entity)
-	return directory != nil, err
 }
 
 // moveNodes moves each changed node that the target has to its new name and directory.
-func (s *commitStep) moveNodes(context.Context) error {
+func (s *commitStep) moveNodes() {
 	for _, c := range s.changes {
-		if c.now == nil || c.isSetAside {
-			continue
-		}
-		if err := s.placeNode(c); err != nil {
-			return err
+		if c.now != nil && !c.isSetAside {
+			s.placeNode(c)
 		}
 	}
-	return nil
 }
 
 // createNodes creates the changed nodes that the target lacks, and the conflict copies of those that are set aside.
-func (s *commitStep) createNodes(context.Context) error {
+func (s *commitStep) createNodes() {
 	for _, c := range s.changes {
-		if err := s.placeNode(c); err != nil {
-			return err
-		}
-		if err := s.commitPart(); err != nil {
-			return err
-		}
+		s.placeNode(c)
+		s.commitPart()
 	}
-	return nil
 }
 
 // placeNode gives a node its name and directory in the target, once.
-func (s *commitStep) placeNode(c *change) error {
-	if c == nil || c.positioned || c.leftOut != "" {
-		return nil
+func (s *commitStep) placeNode(c *change) {
+	if c == nil || c.positioned || c.leftOut != "" || s.Err != nil {
+		return
 	}
 	c.positioned = true
 	switch {
 	case c.isSetAside:
-		return s.keepAsConflictCopy(c)
+		s.keepAsConflictCopy(c)
 	case c.after == nil:
-	case c.now == nil && c.before == nil:
-		return s.createNode(c, "")
+	case c.now == nil && (c.before == nil || c.after.Kind != stardust.KindFile && s.neverArrived[c.entity]):
+		s.createNode(c, "")
 	case c.now == nil && c.after.Kind != stardust.KindFile: // the target has removed the directory with all its contents
 		s.leaveOutAttributes(c)
 		if c.isMovedOrCreated() && !s.isInCommonPlace(c) {
@@ -120,58 +95,45 @@ func (s *commitStep) placeNode(c *change) error {
 		}
 	case c.now == nil && s.isAsInCommon(c):
 	case c.now == nil:
-		return s.createNode(c, KindRemoved)
+		s.createNode(c, KindRemoved)
 	case c.isRewrittenByBoth():
-		return s.createNode(c, KindContent)
+		s.createNode(c, KindContent)
 	case c.isMovedOrCreated():
-		return s.moveNode(c)
+		s.moveNode(c)
 	}
-	return nil
 }
 
 // destination returns the name and directory that a node should get in the target, and the node that has that name
-// now. If the directory is gone, it returns the root instead.
-func (s *commitStep) destination(c *change) (to reads.Slot, isParentMissing bool, occupant *stardust.Record, err error) {
+// now. If the target has removed that directory but has the node elsewhere, it returns the node's present directory.
+func (s *commitStep) destination(c *change) (to reads.Slot, occupant *stardust.Record) {
+	s.placeNode(s.bySource[c.after.Parent])
 	to.Name = c.after.Name
-	if entity := c.after.Parent; entity != 0 {
-		if err := s.placeNode(s.bySource[entity]); err != nil {
-			return to, false, nil, err
-		}
-		directory, err := s.nodeInTarget(entity)
-		if err != nil || directory == nil {
-			return to, true, nil, err
-		}
-		to.Parent = directory.Entity
+	if c.now != nil && s.isRemovedDirectory(c.after.Parent) {
+		to.Parent = c.now.Parent
+	} else {
+		to.Parent = s.directoryInTarget(c.after.Parent)
 	}
-	occupant, err = s.target.nodeAt(to)
-	return to, false, occupant, err
+	return to, s.target.nodeAt(to)
 }
 
 // createNode creates a node, unless the target has created an equal one. If conflict is not empty, it is the
 // [Conflict.Kind] for which the node gets the name of a conflict copy.
-func (s *commitStep) createNode(c *change, conflict string) error {
-	to, isParentMissing, occupant, err := s.destination(c)
-	if err != nil {
-		return err
-	}
+func (s *commitStep) createNode(c *change, conflict string) {
+	to, occupant := s.destination(c)
 	isEqual := occupant != nil && occupant.Kind == c.after.Kind && occupant.Digest == c.after.Digest
-	if isEqual && !s.ourBranches[c.entity] && !s.theirBranches[occupant.Entity] {
-		s.joinEqualNode(c, occupant)
-		return s.Err
-	}
 	switch {
+	case isEqual && !s.ourBranches[c.entity] && !s.theirBranches[occupant.Entity]:
+		s.joinEqualNode(c, occupant)
+		return
 	case conflict != "":
 		c.conflict, c.other, c.isCopy = conflict, c.now, true
 		c.original = s.target.committedEntity(c.now)
-	case isParentMissing:
+	case s.broughtBack[c.after.Parent]:
 		c.conflict = KindDirectory
 	case occupant != nil:
 		c.conflict, c.other = KindName, occupant
 	}
-	if c.conflict != "" {
-		to.Name = conflictName(to.Name, stardust.MaxNameLength)
-	}
-	return s.createNodeAt(c, to, isParentMissing)
+	s.createNodeAt(c, to, c.conflict != "")
 }
 
 // joinEqualNode makes a node of the target the counterpart of a new one with the same place and content.
@@ -179,73 +141,57 @@ func (s *commitStep) joinEqualNode(c *change, equal *stardust.Record) {
 	c.before, c.now, c.made = nil, equal, equal.Entity < 0
 	s.setCounterpart(c.entity, equal.Entity)
 	if s.adjust == nil {
-		var err error
-		c.theirs, err = s.targetChange(equal.Entity)
-		s.Fail(err)
+		c.theirs = s.targetChange(equal.Entity)
 		c.isMadeByBoth = c.theirs.made
 	}
 }
 
-// createNodeAt creates a node under a name that is free. isParentMissing says that the node's own
-// directory is missing in the target.
-func (s *commitStep) createNodeAt(c *change, to reads.Slot, isParentMissing bool) error {
-	attributes, err := s.attributesOfNew(c, isParentMissing)
-	if err != nil {
-		return err
+// createNodeAt creates a node under a name that is free, or under that of a conflict copy.
+func (s *commitStep) createNodeAt(c *change, to reads.Slot, asCopy bool) {
+	if asCopy {
+		to.Name = conflictName(to.Name, stardust.MaxNameLength)
 	}
-	c.now, err = s.target.create(*c.after, to, attributes)
-	if err != nil {
-		return err
-	}
-	c.made = true
+	attributes, err := s.after.AttributesToCopy(c.entity, true)
+	s.Fail(err)
+	c.now, c.made = s.target.create(*c.after, to, attributes), true
 	s.setCounterpart(c.entity, c.now.Entity)
-	return nil
 }
 
 // moveNode moves a node that the target has.
-func (s *commitStep) moveNode(c *change) error {
-	to, isParentMissing, occupant, err := s.destination(c)
-	if err != nil || occupant != nil && occupant.Entity == c.now.Entity {
-		return err
-	}
+func (s *commitStep) moveNode(c *change) {
+	to, occupant := s.destination(c)
+	isDirectoryRemoved := s.isRemovedDirectory(c.after.Parent)
 	switch {
+	case !isDirectoryRemoved && occupant != nil && occupant.Entity == c.now.Entity:
 	case c.theirs.moved && s.isInCommonPlace(c):
-		return nil
-	case isParentMissing:
-		return s.cancelMove(c)
-	case c.theirs.made || c.theirs.moved:
+	case !isDirectoryRemoved && (c.theirs.made || c.theirs.moved):
 		c.dropped = true
-		return nil
-	case occupant != nil:
-		c.conflict, c.other = cmp.Or(c.conflict, KindName), cmp.Or(c.other, occupant)
-		to.Name = conflictName(to.Name, stardust.MaxNameLength)
+	case isDirectoryRemoved, s.target.isWithin(to, c.now): // the target may have moved the directory into the node
+		s.cancelMove(c)
+	default:
+		if occupant != nil {
+			c.conflict, c.other = cmp.Or(c.conflict, KindName), cmp.Or(c.other, occupant)
+			to.Name = conflictName(to.Name, stardust.MaxNameLength)
+		}
+		c.now = s.target.move(c.now, to)
 	}
-	c.now, err = s.target.move(c.now, to)
-	if errors.Is(err, errIntoItself) { // the target has moved the directory into the node
-		return s.cancelMove(c)
-	}
-	return err
 }
 
-// cancelMove returns a node that cannot be moved to its old name. If that name is taken or its directory is gone, the node
-// stays parked in the root.
-func (s *commitStep) cancelMove(c *change) error {
+// cancelMove returns a node that cannot be moved to its old name. If the step has removed the old directory or moved it
+// into the node, the node goes to the nearest directory that was above.
+func (s *commitStep) cancelMove(c *change) {
 	c.conflict, c.other = KindMove, nil
 	if c.parked == nil {
-		return nil
+		return
 	}
-	if c.parked.Parent != 0 {
-		directory, err := s.target.node(c.parked.Parent)
-		if directory == nil {
-			return err
-		}
+	to := *c.parked
+	for to.Parent != 0 && s.Err == nil && (s.target.node(to.Parent) == nil || s.target.isWithin(to, c.now)) {
+		former, err := s.target.Get(to.Parent)
+		s.Fail(err)
+		to.Parent = former.Parent
 	}
-	occupant, err := s.target.nodeAt(*c.parked)
-	if err == nil && occupant == nil {
-		c.now, err = s.target.move(c.now, *c.parked)
+	if to != *c.parked || s.target.nodeAt(to) != nil {
+		to.Name = conflictName(to.Name, stardust.MaxNameLength)
 	}
-	if errors.Is(err, errIntoItself) {
-		return nil
-	}
-	return err
+	c.now = s.target.move(c.now, to)
 }

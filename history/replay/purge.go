@@ -315,7 +315,7 @@ func (r *replayer) findTargetPurge(ctx context.Context) error {
 
 // skipPurged leaves out the changes to nodes that the target has purged (step 3). If only some versions of a file are
 // purged, its move into a purged directory becomes a removal, and its move out a creation.
-func (s *commitStep) skipPurged(context.Context) error {
+func (s *commitStep) skipPurged() {
 	isPurged := func(r *stardust.Record) bool { return r != nil && s.targetPurge.Takes(r.Entity, r.Revision) }
 	for _, c := range s.changes {
 		switch {
@@ -330,7 +330,6 @@ func (s *commitStep) skipPurged(context.Context) error {
 			c.leftOut = ReasonPurged
 		}
 	}
-	return nil
 }
 
 // reportPossiblyPurged reports the nodes that may have been purged (step 4): those that the other side has, and that the

@@ -48,11 +48,12 @@ type Report struct {
 //
 // Otherwise only a purge undoes what the target has changed. Nodes are followed through moves, saves and undos on either
 // side. A file whose content the target has changed too, or a node whose name is taken, is kept beside it as
-// NAME.conflict-XXXXXXXX, or in the root if its directory is gone. Where both moved a node or changed
+// NAME.conflict-XXXXXXXX, and a directory that such a copy needs is brought back. Where both moved a node or changed
 // an attribute, or the source removed what the target changed, the source's change is left out. A time of
 // modification goes with the content. Each of these is a [Conflict], unless a later commit of the source settles it.
 //
 // A [stardust.Batch] and a merge are repeated whole or not at all; see [ReasonTransaction] and [ReasonMerge].
+// If both sides have merged the same work of a branch, the replay keeps what either side has done to that work since.
 //
 // The common revision is the base from which changes are told. One of the two must be able to read
 // it, and it must be from if that has purged since. Otherwise Commits changes nothing, and returns
@@ -73,9 +74,9 @@ func Commits(ctx context.Context, from, to *stardust.DB, common int64) (*Report,
 func CommitsWith(ctx context.Context, from, to *stardust.DB, common int64, unnamed []stardust.Digest) (*Report, error) {
 	r := newReplayer(from, to, common)
 	steps := []func(context.Context) error{
-		r.findBase, r.findTargetTags, r.findTagRecords, r.findImports, r.findTargetPurge, r.repeatPurges, r.findTargetSwaps,
-		r.startFollowing, r.findBranches, r.findBackups, r.replayPolicies, r.replayAll, r.setWaitingTags, r.addClosingCommit,
-		r.reportOlderBackups, r.reportCopiesOfPurged, r.finishConflicts,
+		r.findBase, r.findTagRecords, r.findTheirMerges, r.findImports, r.findTargetPurge, r.repeatPurges, r.findTargetEdits,
+		r.startFollowing, r.findBranches, r.findBackups, r.replayPolicies, r.replayAll, r.removeUnusedDirectories,
+		r.setWaitingTags, r.addClosingCommit, r.reportOlderBackups, r.reportCopiesOfPurged, r.finishConflicts,
 	}
 	for _, step := range steps {
 		if err := cmp.Or(step(ctx), r.Err); err != nil {
@@ -94,6 +95,7 @@ func newReplayer(from, to *stardust.DB, common int64) *replayer {
 		partlyPurged: make(map[int64]bool), agreed: make(map[int64]bool), purgedContent: make(map[stardust.Digest]bool),
 		differs: make(map[int64]bool), copies: make(map[int64]bool), names: make(map[int64]map[readset.Name]string),
 		open: make(map[int64]map[conflictKey]*openConflict), identities: newIdentities(),
+		neverArrived: make(map[int64]bool), broughtBack: make(map[int64]bool), changedDirectories: make(map[int64]bool),
 	}
 }
 
@@ -145,6 +147,11 @@ type replayer struct {
 	reported  map[Conflict]bool
 	// differs has the source's nodes that have met a conflict. copies has those that were kept as conflict copies.
 	differs, copies map[int64]bool
+	// neverArrived has the source's nodes whose creation was left out with a batch. broughtBack has its directories that the
+	// target has removed, and that the replay has made again.
+	neverArrived, broughtBack map[int64]bool
+	// changedDirectories caches the results of isChangedByTarget.
+	changedDirectories map[int64]bool
 	// readSet is what the batches of the next step have read, or nil if it replays none.
 	readSet *readset.Set
 	pending pendingBatches
@@ -163,6 +170,7 @@ type replayer struct {
 	identities
 	branchState
 	tagRecords
+	sharedMerges
 
 	// backups has the source's imports that are whole states, by revision. restorer is nil if there are none.
 	backups  map[int64]*backups.Commit

@@ -191,7 +191,7 @@ func TestBothSidesAreKept(t *testing.T) {
 		"changed and removed":      {"put f 1", "rm f", "d/ d/g=0 f~=1", 1},
 		"removed and changed":      {"rm f; rm d", "put f 1; put d/n 2", "d/ d/n=2 f=1", 2},
 		"both removed":             {"rm d", "rm d", "f=0", 0},
-		"a directory is gone":      {"put d/n 1; put d/g 2", "rm d", "f=0 g~=2 n~=1", 2},
+		"a directory is gone":      {"put d/n 1; put d/g 2", "rm d", "d/ d/g~=2 d/n~=1 f=0", 2},
 		"moved there":              {"put d/g 1; put d/n 2", "mv d e", "e/ e/g=1 e/n=2 f=0", 0},
 		"moved here":               {"mv d e/d", "put d/g 1", "e/ e/d/ e/d/g=1 f=0", 0},
 		"moved onto a change":      {"put t 1; mv t f", "put f 2", "d/ d/g=0 f~=1 f=2", 1},

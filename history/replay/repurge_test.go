@@ -66,7 +66,7 @@ func TestAPurgeWithoutARecordKeepsBothSidesAndSaysSo(t *testing.T) {
 	must(inside.Of(theirs).Replica().CommitStamp(commit.WithReplayMetadata(t.Context(), unrecorded)))
 	report := must(replay.Commits(t.Context(), ours, theirs, common))
 	got := show(theirs, theirs.Tree())
-	if got != "f~=1 g=0 m=2" || len(report.Conflicts) != 2 || report.Conflicts[0] != (replay.Conflict{Name: "/d", Reason: replay.ReasonUnproven}) {
+	if got != "d/ d/f~=1 g=0 m=2" || len(report.Conflicts) != 2 || report.Conflicts[0] != (replay.Conflict{Name: "/d", Reason: replay.ReasonUnproven}) {
 		t.Errorf("%s; %+v", got, report)
 	}
 }

@@ -147,9 +147,9 @@ func (r *replayer) lineageOf(entity int64) lineage {
 }
 
 // followFiles takes steps 2 to 4 for all nodes but the directories that are removed or made.
-func (s *commitStep) followFiles(context.Context) error {
+func (s *commitStep) followFiles() {
 	if s.keepsToEntities {
-		return nil
+		return
 	}
 	s.awaitHeirs(func(c *change) bool {
 		if c.before.Kind != stardust.KindFile {
@@ -166,18 +166,16 @@ func (s *commitStep) followFiles(context.Context) error {
 			s.separate(c)
 		}
 	}
-	return s.Err
 }
 
 // followDirectories takes step 2 for the removed directories that have stayed, or that the target has removed too.
-func (s *commitStep) followDirectories(context.Context) error {
+func (s *commitStep) followDirectories() {
 	if !s.keepsToEntities {
 		s.awaitHeirs(func(c *change) bool {
 			return c.after == nil && c.before.Kind != stardust.KindFile && !c.isRemoved
 		})
 		s.joinHeirs(stardust.KindDirectory)
 	}
-	return s.Err
 }
 
 // awaitHeirs makes a vacancy of each contested node that leaves its place and has an heir.
@@ -193,9 +191,7 @@ func (s *commitStep) awaitHeirs(isContested func(*change) bool) {
 		if !leaves || c.isSetAside || c.leftOut != "" || c.filled != nil || s.targetPurge.Takes(c.entity, c.before.Revision) || !isContested(c) {
 			continue
 		}
-		keptBranch, err := s.keptBranchOf(c)
-		s.Fail(err)
-		if keptBranch != "" && c.after == nil {
+		if c.after == nil && s.keptBranchOf(c) != "" {
 			continue
 		}
 		heir := s.inSource.Heir(c.before, c.after, s.PathOf(s.before, c.entity), s.since, s.common)
@@ -248,7 +244,7 @@ func (s *commitStep) removalConflict(c *change) *openConflict {
 
 // reportVacancies reports the removal of each waiting node whose heir has come without taking that node over. An heir
 // that does so later settles the conflict.
-func (s *commitStep) reportVacancies(context.Context) error {
+func (s *commitStep) reportVacancies() {
 	for _, c := range s.changes {
 		v := cmp.Or(s.newVacancies[c.entity], s.vacancies[c.entity])
 		switch {
@@ -260,7 +256,6 @@ func (s *commitStep) reportVacancies(context.Context) error {
 			s.conflicts = append(s.conflicts, v.removal)
 		}
 	}
-	return nil
 }
 
 func (s *commitStep) vacancyFor(heir int64) *vacancy {
@@ -279,8 +274,7 @@ func (s *commitStep) joinHeirs(kind stardust.RecordKind) {
 			continue
 		}
 		s.newVacancies[c.entity] = nil
-		waiting, err := s.target.node(v.inTarget)
-		s.Fail(err)
+		waiting := s.target.node(v.inTarget)
 		if waiting == nil && (c.after.Digest != v.last.Digest || s.isMadeAnew(s.from, c.entity)) {
 			continue // both sides have removed the old node, so this is a new one
 		}
@@ -317,11 +311,9 @@ func (s *commitStep) setNodeInTarget(c *change, now *stardust.Record) {
 	c.now, c.theirs = now, changeInTarget{}
 	s.setCounterpart(c.entity, noEntity)
 	if now != nil {
-		var err error
 		s.setCounterpart(c.entity, now.Entity)
 		s.byTarget[now.Entity] = c
-		c.theirs, err = s.targetChange(now.Entity)
-		s.Fail(err)
+		c.theirs = s.targetChange(now.Entity)
 	}
 }
 
@@ -330,13 +322,12 @@ func (s *commitStep) rejoin(c *change) {
 	if !c.isCopy || c.common == nil || c.now == nil {
 		return
 	}
-	original, err := s.target.node(c.original)
-	s.Fail(err)
+	original := s.target.node(c.original)
 	hasNoOwnContent := original != nil && (c.after.Digest == c.common.Digest || c.after.Digest == original.Digest)
 	if !hasNoOwnContent && (original != nil || !s.isAsInCommon(c)) {
 		return
 	}
-	s.Fail(s.target.remove([]*stardust.Record{c.now}, nil))
+	s.target.remove(nil, c.now)
 	c.isRejoined, c.isCopy, c.before, c.beforeIn = true, false, c.common, s.base
 	s.setNodeInTarget(c, original)
 }
@@ -347,12 +338,11 @@ func (s *commitStep) rejoinNewFile(c *change) {
 	if c.common != nil || c.now == nil || !s.copies[c.entity] || c.isMovedOrCreated() {
 		return
 	}
-	theirs, err := s.target.nodeAt(reads.Slot{Parent: c.now.Parent, Name: c.after.Name})
-	s.Fail(err)
+	theirs := s.target.nodeAt(reads.Slot{Parent: c.now.Parent, Name: c.after.Name})
 	if theirs == nil || theirs.Entity == c.now.Entity || !c.isRewritten() || !follow.SameKindAndContent(theirs, c.after) {
 		return
 	}
-	s.Fail(s.target.remove([]*stardust.Record{c.now}, nil))
+	s.target.remove(nil, c.now)
 	c.before, c.isCopy, c.isRejoined = nil, false, true
 	s.setNodeInTarget(c, nil)
 }
@@ -367,7 +357,7 @@ func (s *commitStep) isInCommonPlace(c *change) bool {
 	if s.keepsToEntities || c.common == nil || c.common.Name != c.after.Name {
 		return false
 	}
-	return c.common.Parent == c.after.Parent || s.PathOf(s.base, c.common.Parent) == s.PathOf(s.after, c.after.Parent)
+	return c.common.Parent == c.after.Parent || c.common.Parent <= s.common && s.PathOf(s.base, c.common.Parent) == s.PathOf(s.after, c.after.Parent)
 }
 
 // separate makes a node that both sides have made, and that the source moves, a new node (step 4). What the source has in
@@ -391,8 +381,7 @@ func (s *commitStep) addMoveWithDirectory(child stardust.Record) {
 	c := s.bySource[child.Entity]
 	if c == nil {
 		c = &change{entity: child.Entity, after: &child, beforeIn: s.before, lineage: s.lineageOf(child.Entity)}
-		now, err := s.nodeInTarget(child.Entity)
-		s.Fail(err)
+		now := s.nodeInTarget(child.Entity)
 		s.setNodeInTarget(c, now)
 		s.changes, s.bySource[c.entity] = append(s.changes, c), c
 	}
@@ -404,32 +393,30 @@ func (s *commitStep) addMoveWithDirectory(child stardust.Record) {
 
 // replaceSavedNodes puts the temporary file of each joined save in place of the node that has waited for it. An edit in
 // place would leave the content under the temporary name too, where a purge of the file would miss it.
-func (s *commitStep) replaceSavedNodes(context.Context) error {
+func (s *commitStep) replaceSavedNodes() {
 	for _, c := range s.changes {
 		switch {
 		case c.temporary == nil:
 		case c.now == nil:
-			s.Fail(s.target.remove([]*stardust.Record{c.temporary}, nil))
+			s.target.remove(nil, c.temporary)
 		case c.isRewrittenByBoth():
 			c.other, c.now, c.conflict = c.now, c.temporary, KindContent
 			c.isCopy, c.original, c.theirs = true, c.other.Entity, changeInTarget{}
 			c.before, c.beforeIn = s.NodeOrNil(s.before.Get(c.entity)), s.before
 			s.setCounterpart(c.entity, c.now.Entity)
 		default:
-			s.Fail(s.target.remove([]*stardust.Record{c.now}, nil))
-			moved, err := s.target.move(c.temporary, reads.SlotOf(c.now))
-			s.Fail(err)
+			s.target.remove(nil, c.now)
+			moved := s.target.move(c.temporary, reads.SlotOf(c.now))
 			moved.Digest = c.now.Digest // the content and the attributes to merge are those of the replaced node
 			c.replaced, c.now = c.now, moved
 			s.byTarget[moved.Entity] = c
 			s.setCounterpart(c.entity, moved.Entity)
 		}
 	}
-	return s.Err
 }
 
 // recordIdentities keeps what a committed step has learned of its nodes.
-func (s *commitStep) recordIdentities(context.Context) error {
+func (s *commitStep) recordIdentities() {
 	maps.Copy(s.vacancies, s.newVacancies)
 	for _, c := range s.changes {
 		if c.replaced != nil {
@@ -441,5 +428,4 @@ func (s *commitStep) recordIdentities(context.Context) error {
 			s.lineages[c.entity] = c.lineage
 		}
 	}
-	return nil
 }

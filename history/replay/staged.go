@@ -2,13 +2,13 @@ package replay
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"math"
 	"slices"
 	"strings"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/base/treepath"
 	"github.com/stardustdb/stardust/internal/history/reads"
 )
 
@@ -17,9 +17,11 @@ import (
 const editsPerCommit = 4096
 
 // stagedTree is the target's tree with the edits that the replay of one commit has made so far. The
-// edits go into a batch. A node that they make has a negative entity until the end.
+// edits go into a batch. A node that they make has a negative entity until the end. Failed reads and edits go
+// to the Keeper, and prevent the commit.
 type stagedTree struct {
 	stardust.Tree
+	*reads.Keeper
 	batch *stardust.Batch
 	edits int // the number of edits in batch
 	// together says that the edits must stay together in a later replay, too.
@@ -36,9 +38,9 @@ type stagedTree struct {
 	made    map[int64]int64
 }
 
-func newStagedTree(tree stardust.Tree) *stagedTree {
+func newStagedTree(tree stardust.Tree, keeper *reads.Keeper) *stagedTree {
 	return &stagedTree{
-		Tree: tree, nodes: make(map[int64]*stardust.Record), names: make(map[reads.Slot]*stardust.Record),
+		Tree: tree, Keeper: keeper, nodes: make(map[int64]*stardust.Record), names: make(map[reads.Slot]*stardust.Record),
 		waiting: make(map[int64]int), made: make(map[int64]int64),
 	}
 }
@@ -53,13 +55,14 @@ func (t *stagedTree) batchForEdit() *stardust.Batch {
 }
 
 // commit commits the edits so far.
-func (t *stagedTree) commit() error {
-	if t.batch == nil {
-		return nil
+func (t *stagedTree) commit() {
+	if t.batch == nil || t.Err != nil {
+		return
 	}
 	result, err := t.batch.Commit()
 	if err != nil {
-		return err
+		t.Fail(err)
+		return
 	}
 	for provisional, i := range t.waiting {
 		t.made[provisional] = result.Records[i].Entity
@@ -67,7 +70,6 @@ func (t *stagedTree) commit() error {
 	clear(t.waiting)
 	t.hasRecordedMessage = t.message != ""
 	t.batch, t.edits = nil, 0
-	return nil
 }
 
 // close abandons the edits that were not committed.
@@ -78,12 +80,12 @@ func (t *stagedTree) close() {
 }
 
 // node returns the node of an entity, or nil.
-func (t *stagedTree) node(entity int64) (*stardust.Record, error) {
+func (t *stagedTree) node(entity int64) *stardust.Record {
 	r, edited := t.nodes[entity]
 	if edited || entity <= 0 {
-		return r, nil
+		return r
 	}
-	return recordOrNil(t.Get(entity))
+	return t.NodeOrNil(t.Get(entity))
 }
 
 // committedEntity returns a node's entity after the last commit, or zero for nil.
@@ -95,16 +97,16 @@ func (t *stagedTree) committedEntity(r *stardust.Record) int64 {
 }
 
 // nodeAt returns the node that has a name, or nil.
-func (t *stagedTree) nodeAt(at reads.Slot) (*stardust.Record, error) {
+func (t *stagedTree) nodeAt(at reads.Slot) *stardust.Record {
 	r := t.names[at]
 	if r != nil || at.Parent < 0 {
-		return r, nil
+		return r
 	}
-	r, err := recordOrNil(t.Lookup(cmp.Or(t.made[at.Parent], at.Parent), at.Name))
+	r = t.NodeOrNil(t.Lookup(at.Parent, at.Name))
 	if r == nil || t.isMovedOrRemoved(r.Entity) {
-		return nil, err
+		return nil
 	}
-	return r, nil
+	return r
 }
 
 // isMovedOrRemoved reports whether a node was moved or removed.
@@ -114,17 +116,18 @@ func (t *stagedTree) isMovedOrRemoved(entity int64) bool {
 }
 
 // path returns the path of a name in a directory.
-func (t *stagedTree) path(at reads.Slot) (string, error) {
+func (t *stagedTree) path(at reads.Slot) string {
 	names := []string{at.Name}
 	for entity := at.Parent; entity != 0; {
-		r, err := t.node(entity)
+		r := t.node(entity)
 		if r == nil {
-			return "", cmp.Or(err, fmt.Errorf("directory %d is gone", entity))
+			t.Fail(fmt.Errorf("directory %d is gone", entity))
+			break
 		}
 		names, entity = append(names, r.Name), r.Parent
 	}
 	slices.Reverse(names)
-	return "/" + strings.Join(names, "/"), nil
+	return "/" + strings.Join(names, "/")
 }
 
 // setSlot records a node's new parent and name.
@@ -135,52 +138,36 @@ func (t *stagedTree) setSlot(r stardust.Record, at reads.Slot) *stardust.Record 
 }
 
 // create makes a node of the same kind and content as another.
-func (t *stagedTree) create(like stardust.Record, at reads.Slot, attributes *stardust.Document) (*stardust.Record, error) {
-	path, err := t.path(at)
-	if err != nil {
-		return nil, err
-	}
+func (t *stagedTree) create(like stardust.Record, at reads.Slot, attributes *stardust.Document) *stardust.Record {
 	like.Entity = noEntity - int64(len(t.nodes)+1)
 	t.waiting[like.Entity] = t.edits
 	if like.Kind == stardust.KindFile {
-		err = t.batchForEdit().PutPublished(path, like.Digest, &stardust.PutOptions{New: true, Attributes: attributes})
+		t.Fail(t.batchForEdit().PutPublished(t.path(at), like.Digest, &stardust.PutOptions{New: true, Attributes: attributes}))
 	} else {
 		// Without New, which a later replay would take for a condition of the batch.
-		err = t.batchForEdit().Mkdir(path, &stardust.MkdirOptions{Attributes: attributes})
+		t.Fail(t.batchForEdit().Mkdir(t.path(at), &stardust.MkdirOptions{Attributes: attributes}))
 	}
-	return t.setSlot(like, at), err
+	return t.setSlot(like, at)
 }
 
-// errIntoItself is the error of a move that changes nothing, since it would make a cycle.
-var errIntoItself = errors.New("a directory cannot move into itself")
+// isWithin reports whether a name lies at or beneath a node.
+func (t *stagedTree) isWithin(at reads.Slot, top *stardust.Record) bool {
+	return treepath.Within(t.path(at), t.path(reads.SlotOf(top)))
+}
 
-// move gives a node a name that is free.
-func (t *stagedTree) move(r *stardust.Record, to reads.Slot) (*stardust.Record, error) {
-	old, errOld := t.path(reads.SlotOf(r))
-	next, errNext := t.path(to)
-	if err := cmp.Or(errOld, errNext); err != nil {
-		return r, err
-	}
-	if strings.HasPrefix(next, old+"/") {
-		return r, errIntoItself
-	}
-	delete(t.names, reads.SlotOf(r))
+// move gives a node a name that is free, and that does not lie within the node.
+func (t *stagedTree) move(r *stardust.Record, to reads.Slot) *stardust.Record {
 	t.waiting[r.Entity] = t.edits // a node that swaps names with others may get a new entity
-	return t.setSlot(*r, to), t.batchForEdit().Rename(old, next, &stardust.RenameOptions{New: true})
+	t.Fail(t.batchForEdit().Rename(t.path(reads.SlotOf(r)), t.path(to), &stardust.RenameOptions{New: true}))
+	delete(t.names, reads.SlotOf(r))
+	return t.setSlot(*r, to)
 }
 
-// remove removes nodes. With a directory, all that is in it must be among them.
-func (t *stagedTree) remove(nodes []*stardust.Record, goes map[int64]bool) error {
+// remove removes nodes. With a directory, all that is in it must be among them, and goes must have the directory.
+func (t *stagedTree) remove(goes map[int64]bool, nodes ...*stardust.Record) {
 	for _, r := range nodes {
-		if goes[r.Parent] {
-			continue
-		}
-		path, err := t.path(reads.SlotOf(r))
-		if err == nil {
-			err = t.batchForEdit().Delete(path, &stardust.DeleteOptions{Recursive: true})
-		}
-		if err != nil {
-			return err
+		if !goes[r.Parent] {
+			t.Fail(t.batchForEdit().Delete(t.path(reads.SlotOf(r)), &stardust.DeleteOptions{Recursive: true}))
 		}
 	}
 	for _, r := range nodes {
@@ -188,5 +175,4 @@ func (t *stagedTree) remove(nodes []*stardust.Record, goes map[int64]bool) error
 		delete(t.names, reads.SlotOf(r))
 		delete(t.waiting, r.Entity)
 	}
-	return nil
 }

@@ -51,8 +51,6 @@ type change struct {
 	dropped bool
 	// partlyRemoved says that a directory which the source has removed stays, but loses some of what was in it.
 	partlyRemoved bool
-	// keptBranch is the path of the discarded branch with which the node stays, or empty.
-	keptBranch string
 }
 
 func (c *change) conflicts() bool {
@@ -64,6 +62,7 @@ func (c *change) conflicts() bool {
 type commitStep struct {
 	*replayer
 	pendingBatches
+	ctx             context.Context //nolint:containedctx // a step lives only as long as one call
 	transaction     *stardust.Transaction
 	since, revision int64         // of before and after, in the source
 	before, after   stardust.Tree // the source's trees around the commit
@@ -73,6 +72,8 @@ type commitStep struct {
 	includesForgotten bool
 	// keepsToEntities says that the step follows no node to another entity.
 	keepsToEntities bool
+	// repeatsTheirMerge says that the step's transaction merges work which the target has merged too.
+	repeatsTheirMerge bool
 	// keepsCopies says that the changes which are set aside leave conflict copies.
 	keepsCopies bool
 	// isTrial says that the step never commits. onNewCounterpart is then called before each change of nodes.
@@ -88,164 +89,121 @@ type commitStep struct {
 	newVacancies map[int64]*vacancy
 }
 
-// phase is one stage in the replay of a commit, such as its removals or its moves.
-type phase func(context.Context) error
-
+// replayTree replays what a commit did to the tree. A read that fails finds nothing and is recorded in r.Err, which ends the
+// step before its next phase or commit.
 func (r *replayer) replayTree(ctx context.Context, t *stardust.Transaction) error {
-	s, err := r.newStep(ctx, t, r.pending)
+	s := r.newStep(ctx, t, r.pending)
 	r.endRestoring()
-	if err == nil {
-		err = s.setAsideBatches(ctx, t)
-	}
-	if err != nil {
-		return err
-	}
+	s.runPhases(s.setAsideBatches)
 	r.applied = t.ID
 	s.target.message = r.stepMessage(t)
-	finalPhases := []phase{s.moveTagsInCommit, s.markAsMerge, s.commit, s.reportVacancies, s.recordIdentities, s.recordConflicts}
-	err = s.runPhases(ctx, append(s.mergePhases(), finalPhases...))
+	s.runPhases(append(s.mergePhases(), s.moveTagsInCommit, s.markAsMerge, s.commit, s.reportVacancies, s.recordIdentities, s.recordConflicts)...)
 	if s.target.hasRecordedMessage {
 		r.messageRecordedOf = t.ID
 	}
-	return err
+	return r.Err
 }
 
 // newStep returns the step of a commit, with its changes.
-func (r *replayer) newStep(ctx context.Context, t *stardust.Transaction, batches pendingBatches) (*commitStep, error) {
-	before, err := r.from.KeptBefore(r.applied + 1)
-	if err != nil {
-		return nil, err
-	}
-	after, err := r.from.AsOf(t.ID)
-	if err != nil {
-		return nil, err
-	}
+func (r *replayer) newStep(ctx context.Context, t *stardust.Transaction, batches pendingBatches) *commitStep {
 	carried := new(readset.Set)
 	s := &commitStep{
-		transaction: t, since: max(before.Revision(), r.common), revision: t.ID, carried: carried, newVacancies: make(map[int64]*vacancy),
+		replayer: r, ctx: ctx, transaction: t, revision: t.ID, carried: carried, newVacancies: make(map[int64]*vacancy),
 		pendingBatches: batches, keepsToEntities: batches.hasTransaction || r.adjust != nil,
-		replayer: r, before: before.Tree().WithContext(ctx), after: after.Tree().WithContext(ctx), target: newStagedTree(r.to.Tree().WithContext(readset.Carry(ctx, carried))),
+		target:   newStagedTree(r.to.Tree().WithContext(readset.Carry(ctx, carried)), &r.Keeper),
 		bySource: make(map[int64]*change), byTarget: make(map[int64]*change), skipped: make(map[int64]bool),
 	}
-	since := before.Revision()
-	if since <= r.common {
-		s.before = r.base
-	}
-	if err := s.collectChanges(t, since); err != nil {
-		return nil, err
-	}
-	s.joinSwapped()
+	s.runPhases(s.collectChanges, s.joinSwapped, s.rebaseOnSharedWork)
 	annotations := r.imports.Annotations(t.ID)
 	changesDirectory := func(c *change) bool { return c.before != nil && c.after != nil && c.before.Parent != c.after.Parent }
 	if len(annotations) > 0 && slices.ContainsFunc(s.changes, changesDirectory) { // a later purge asks whether a move was inferred
 		s.target.Tree = s.target.WithContext(readset.Carry(commit.WithAnnotations(ctx, annotations), carried))
 	}
-	return s, nil
+	return s
 }
 
 // mergePhases returns the phases that merge node by node. What moves is parked first: it may leave a
 // directory that is removed, and then take its name.
-func (s *commitStep) mergePhases() []phase {
-	return []phase{
+func (s *commitStep) mergePhases() []func() {
+	return []func(){
 		s.skipPurged, s.followFiles, s.uploadContent, s.replaceSavedNodes,
 		s.parkMovedNodes, s.removeNodes, s.followDirectories, s.moveNodes, s.createNodes, s.updateNodes,
 	}
 }
 
-// runPhases runs phases, and abandons the edits that they do not commit.
-func (s *commitStep) runPhases(ctx context.Context, phases []phase) error {
+// runPhases runs phases until one fails, and abandons the edits that they do not commit.
+func (s *commitStep) runPhases(phases ...func()) {
 	defer s.target.close()
 	for _, next := range phases {
-		if err := cmp.Or(next(ctx), s.Err); err != nil {
-			return err
+		if s.Err == nil {
+			next()
 		}
 	}
-	return nil
 }
 
-// collectChanges finds the nodes that changed since a revision.
-func (s *commitStep) collectChanges(t *stardust.Transaction, since int64) error {
-	for next, err := range s.from.Transactions(since + 1) {
-		if err != nil {
-			return err
-		}
-		if next.ID != t.ID || since != s.applied {
-			return s.collectChangesByWalk() // forgotten commits have lost some of their facts
-		}
+// collectChanges finds the source's trees around the step, and the nodes that differ between them.
+func (s *commitStep) collectChanges() {
+	before, errBefore := s.from.KeptBefore(s.applied + 1)
+	after, errAfter := s.from.AsOf(s.revision)
+	s.Fail(cmp.Or(errBefore, errAfter))
+	if s.Err != nil {
+		return
+	}
+	s.since, s.before, s.after = max(before.Revision(), s.common), before.Tree().WithContext(s.ctx), after.Tree().WithContext(s.ctx)
+	if s.since == s.common {
+		s.before = s.base
+	}
+	for next, err := range s.from.Transactions(before.Revision() + 1) {
+		s.Fail(err)
+		s.includesForgotten = next.ID != s.revision || before.Revision() != s.applied
 		break
 	}
-	for _, fact := range t.Facts {
-		if err := s.addChange(fact.Entity); err != nil {
-			return err
+	if !s.includesForgotten {
+		for _, fact := range s.transaction.Facts {
+			s.addChange(fact.Entity)
 		}
+		return
 	}
-	return nil
-}
-
-func (s *commitStep) collectChangesByWalk() error {
-	s.includesForgotten = true
-	for _, tree := range []stardust.Tree{s.before, s.after} {
+	for _, tree := range []stardust.Tree{s.before, s.after} { // forgotten commits have lost some of their facts
 		for entry, err := range tree.Walk(0) {
-			if err == nil {
-				err = s.addChange(entry.Record.Entity)
-			}
-			if err != nil {
-				return err
-			}
+			s.Fail(err)
+			s.addChange(entry.Record.Entity)
 		}
 	}
-	return nil
 }
 
-func (s *commitStep) addChange(entity int64) (err error) {
-	if entity == 0 || s.bySource[entity] != nil || s.skipped[entity] {
-		return nil
+func (s *commitStep) addChange(entity int64) {
+	if entity == 0 || s.bySource[entity] != nil || s.skipped[entity] || s.Err != nil {
+		return
 	}
-	c := &change{entity: entity, beforeIn: s.before}
-	if c.before, err = recordOrNil(s.before.Get(entity)); err != nil {
-		return err
+	c := &change{entity: entity, beforeIn: s.before, before: s.NodeOrNil(s.before.Get(entity)), after: s.NodeOrNil(s.after.Get(entity))}
+	if c.before == c.after || c.before != nil && c.after != nil && *c.before == *c.after {
+		return
 	}
-	c.after, err = recordOrNil(s.after.Get(entity))
-	if err != nil || c.before == c.after {
-		return err
-	}
-	if c.before != nil && c.after != nil && *c.before == *c.after {
-		return nil
-	}
-	leftToBackup, err := s.isCoveredByBackup(c)
-	if err != nil || leftToBackup {
+	isLeftToBackup := s.isCoveredByBackup(c)
+	contested := !isLeftToBackup && s.adjust != nil && s.callAdjustCallback(c)
+	if isLeftToBackup || c.before == c.after {
 		s.skipped[entity] = true
-		return err
+		return
 	}
-	contested := false
-	if s.adjust != nil {
-		contested, err = s.callAdjustCallback(c)
-	}
-	if err != nil || c.before == c.after {
-		s.skipped[entity] = true
-		return err
-	}
-	c.lineage = s.lineageOf(entity)
-	c.now, err = s.nodeInTarget(entity)
+	c.lineage, c.now = s.lineageOf(entity), s.nodeInTarget(entity)
 	if c.now != nil && s.byTarget[c.now.Entity] != nil {
 		c.now = nil // one target node matches two equal nodes of the source, and can follow only the first
 	}
 	if c.now != nil {
-		s.byTarget[c.now.Entity] = c
-		c.theirs, err = s.targetChange(c.now.Entity)
+		s.byTarget[c.now.Entity], c.theirs = c, s.targetChange(c.now.Entity)
 		if contested && !s.copies[entity] {
 			c.theirs.made, c.theirs.touched = true, true
 		}
 	}
 	s.changes, s.bySource[entity] = append(s.changes, c), c
-	return err
 }
 
 // nodeInTarget returns the target's node for one of the source, or nil.
-func (s *commitStep) nodeInTarget(entity int64) (now *stardust.Record, err error) {
-	now, err = s.target.node(s.counterpart(entity))
-	if err != nil || s.adjust == nil {
-		return now, cmp.Or(err, s.Err)
+func (s *commitStep) nodeInTarget(entity int64) *stardust.Record {
+	now := s.target.node(s.counterpart(entity))
+	if s.adjust == nil {
+		return now
 	}
 	return s.nodeInTargetForStepper(entity, now)
 }
@@ -258,24 +216,11 @@ func (s *commitStep) setCounterpart(entity, inTarget int64) {
 	s.nodes[entity] = inTarget
 }
 
-// recordOrNil turns the absence of a node into a nil record.
-func recordOrNil(r stardust.Record, err error) (*stardust.Record, error) {
-	if err == nil {
-		return &r, nil
-	}
-	if reads.IsAbsent(err) {
-		return nil, nil
-	}
-	return nil, err
-}
-
 // removeNodes repeats the source's removals, except where the target has changed the node or something in it.
-func (s *commitStep) removeNodes(context.Context) error {
+func (s *commitStep) removeNodes() {
 	goes := make(map[int64]bool)
 	for _, c := range s.changes {
-		if _, err := s.canRemove(c, goes); err != nil {
-			return err
-		}
+		s.canRemove(c, goes)
 	}
 	var going []*stardust.Record
 	for _, c := range s.changes {
@@ -291,7 +236,7 @@ func (s *commitStep) removeNodes(context.Context) error {
 		going = append(going, c.now)
 		c.now, c.isRemoved = nil, true
 		if c.isCopy && c.common != nil { // the target's own version stays
-			c.other, _ = s.target.node(c.original)
+			c.other = s.target.node(c.original)
 		}
 		if c.other != nil {
 			c.conflict = KindRemoval
@@ -300,37 +245,30 @@ func (s *commitStep) removeNodes(context.Context) error {
 			above.partlyRemoved = true
 		}
 	}
-	return s.target.remove(going, goes)
+	s.target.remove(goes, going...)
 }
 
 // canRemove reports whether a node can be removed with all its descendants. It caches the answer in known.
-func (s *commitStep) canRemove(c *change, known map[int64]bool) (goes bool, err error) {
+func (s *commitStep) canRemove(c *change, known map[int64]bool) bool {
 	if c == nil || c.after != nil || c.now == nil || c.heir != 0 || c.isSetAside {
-		return false, nil
+		return false
 	}
-	if goes, ok := known[c.now.Entity]; ok {
-		return goes, nil
+	goes, isKnown := known[c.now.Entity]
+	if isKnown {
+		return goes
 	}
-	c.keptBranch, err = s.keptBranchOf(c)
-	if err != nil || c.keptBranch != "" {
-		return false, err
-	}
-	goes = !c.theirs.touched && c.now.Digest == c.before.Digest && !s.isInMovedDirectory(c)
+	goes = !c.theirs.touched && c.now.Digest == c.before.Digest && !s.isInMovedDirectory(c) && s.keptBranchOf(c) == ""
 	if goes && c.now.Kind != stardust.KindFile {
 		for child, err := range s.target.Children(c.now.Entity) {
-			if err == nil && !s.target.isMovedOrRemoved(child.Entity) {
-				goes, err = s.canRemove(s.byTarget[child.Entity], known)
-			}
-			if err != nil {
-				return false, err
-			}
+			s.Fail(err)
+			goes = s.target.isMovedOrRemoved(child.Entity) || s.canRemove(s.byTarget[child.Entity], known)
 			if !goes {
 				break
 			}
 		}
 	}
 	known[c.now.Entity] = goes
-	return goes, nil
+	return goes
 }
 
 // isInMovedDirectory reports whether the source removed a node together with a directory above it
@@ -345,26 +283,18 @@ func (s *commitStep) isInMovedDirectory(c *change) bool {
 }
 
 // commit makes the step's edits one commit, and learns the entities of its new nodes.
-func (s *commitStep) commit(context.Context) error {
-	if err := s.target.commit(); err != nil {
-		return err
-	}
+func (s *commitStep) commit() {
+	s.target.commit()
 	for _, c := range s.changes {
-		if c.now == nil {
-			continue
-		}
-		made, ok := s.target.made[c.now.Entity]
-		if ok {
-			s.nodes[c.entity] = made
+		if c.now != nil && s.target.made[c.now.Entity] != 0 {
+			s.nodes[c.entity] = s.target.made[c.now.Entity]
 		}
 	}
-	return nil
 }
 
 // commitPart commits the edits so far, if the step may be too large for one commit.
-func (s *commitStep) commitPart() error {
-	if !s.includesForgotten || s.isTrial || s.target.edits < editsPerCommit {
-		return nil
+func (s *commitStep) commitPart() {
+	if s.includesForgotten && !s.isTrial && s.target.edits >= editsPerCommit {
+		s.target.commit()
 	}
-	return s.target.commit()
 }

@@ -3,8 +3,6 @@ package replay
 import (
 	"cmp"
 	"context"
-	"errors"
-	"slices"
 
 	"github.com/stardustdb/stardust"
 )
@@ -33,7 +31,7 @@ func NewStepper(ctx context.Context, from, to *stardust.DB, common int64, base s
 	}
 	r := newReplayer(from, to, common)
 	r.base, r.theirs = base, theirs.Tree().WithContext(ctx)
-	return &Stepper{r}, cmp.Or(r.findImports(ctx), r.findTargetSwaps(ctx))
+	return &Stepper{r}, cmp.Or(r.findImports(ctx), r.findTargetEdits(ctx), r.startFollowing(ctx))
 }
 
 // Step replays what the source did after one readable revision, up to a commit, and returns the new conflicts.
@@ -42,7 +40,7 @@ func NewStepper(ctx context.Context, from, to *stardust.DB, common int64, base s
 func (s *Stepper) Step(ctx context.Context, since int64, last *stardust.Transaction, adjust func(*Change) error) ([]Conflict, error) {
 	r := s.r
 	r.applied, r.adjust, r.report = since, adjust, new(Report)
-	r.readSet, r.pending = nil, pendingBatches{}
+	r.readSet, r.pending, r.Err = nil, pendingBatches{}, nil
 	for t, err := range r.from.Transactions(since + 1) {
 		if err == nil {
 			err = r.recordReads(&t)
@@ -60,43 +58,33 @@ func (s *Stepper) Step(ctx context.Context, since int64, last *stardust.Transact
 
 // callAdjustCallback passes a change to the callback of Stepper.Step, which may alter it, and reports whether the callback
 // marked it as contested.
-func (s *commitStep) callAdjustCallback(c *change) (contested bool, err error) {
+func (s *commitStep) callAdjustCallback(c *change) (contested bool) {
 	if c.after != nil && c.after.Revision <= s.common { // the node only seems changed, because the base is older than the common revision
 		c.before, c.after = nil, nil
-		return false, nil
+		return false
 	}
-	asked := Change{Before: c.before, After: c.after}
-	if c.before != nil {
-		asked.From, err = pathOf(s.before, c.entity)
-	}
-	if c.after != nil && err == nil {
-		asked.To, err = pathOf(s.after, c.entity)
-	}
-	if err == nil {
-		err = s.adjust(&asked)
+	asked := Change{Before: c.before, After: c.after, From: s.pathIfExists(s.before, c.entity), To: s.pathIfExists(s.after, c.entity)}
+	if s.Err == nil {
+		s.Fail(s.adjust(&asked))
 	}
 	c.before, c.after = asked.Before, asked.After
-	return asked.Contested, err
+	return asked.Contested
 }
 
 // findByPath returns the counterpart of a node that may have come to the target in another way, or nil.
-func (s *commitStep) findByPath(entity int64) (*stardust.Record, error) {
+func (s *commitStep) findByPath(entity int64) *stardust.Record {
 	source := s.before
-	ours, err := recordOrNil(source.Get(entity))
-	if ours == nil && err == nil && s.skipped[entity] {
+	ours := s.NodeOrNil(source.Get(entity))
+	if ours == nil && s.skipped[entity] {
 		source = s.after
-		ours, err = recordOrNil(source.Get(entity))
+		ours = s.NodeOrNil(source.Get(entity))
 	}
 	if ours == nil {
-		return nil, err
+		return nil
 	}
-	at, errPath := pathOf(source, entity)
-	theirs, err := recordOrNil(s.target.Resolve(at))
-	if errors.Is(err, stardust.StatusInvalidArgument) { // the path lies beneath a file
-		err = nil
-	}
+	theirs := s.NodeOrNil(s.target.Resolve(s.PathOf(source, entity)))
 	if theirs == nil || theirs.Kind != ours.Kind {
-		return nil, cmp.Or(errPath, err)
+		return nil
 	}
 	s.setCounterpart(entity, theirs.Entity)
 	return s.target.node(theirs.Entity)
@@ -104,24 +92,13 @@ func (s *commitStep) findByPath(entity int64) (*stardust.Record, error) {
 
 // nodeInTargetForStepper returns the target's node for a source entity during Stepper.Step. now is the node found by entity;
 // if it is nil, the node is looked up by path.
-func (s *commitStep) nodeInTargetForStepper(entity int64, now *stardust.Record) (_ *stardust.Record, err error) {
+func (s *commitStep) nodeInTargetForStepper(entity int64, now *stardust.Record) *stardust.Record {
 	if now == nil {
-		now, err = s.findByPath(entity)
+		now = s.findByPath(entity)
 	}
-	if now == nil {
-		return nil, err
-	}
-	ours, err := recordOrNil(s.before.Get(entity))
-	if ours != nil && ours.Revision > s.common && ours.Digest == now.Digest && ours.Name == now.Name {
+	ours := s.NodeOrNil(s.before.Get(entity))
+	if now != nil && ours != nil && ours.Revision > s.common && ours.Digest == now.Digest && ours.Name == now.Name {
 		s.agreed[now.Entity] = true
 	}
-	return now, err
-}
-
-// requireContent fails a Stepper's step if some content has expired, so that no step is committed in part.
-func (s *commitStep) requireContent() error {
-	if s.adjust == nil || !slices.ContainsFunc(s.changes, func(c *change) bool { return c.leftOut == ReasonExpired }) {
-		return nil
-	}
-	return &stardust.Error{Status: stardust.StatusNotFound, Code: stardust.CodeForgotten, Op: "replay", Message: "some content has expired"}
+	return now
 }

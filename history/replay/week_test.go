@@ -117,6 +117,8 @@ type laptop struct {
 	hasForgotten   bool
 	// hasMergedMove says that a branch has moved a directory, which a merge repeats by making a new one.
 	hasMergedMove bool
+	// hasDeletedShared says that the laptop has deleted a branch that both have merged.
+	hasDeletedShared bool
 }
 
 func (l *laptop) word() string { return fmt.Sprintf("%06x", l.random.IntN(1<<24)) }
@@ -181,6 +183,21 @@ func (l *laptop) undo(removed items) {
 	for id := range removed {
 		l.renewed[id] = true
 	}
+}
+
+// publish merges a branch that both laptops have, and may delete it. It returns the tree after that merge.
+func (l *laptop) publish(branch string, before items) items {
+	l.do("publish " + branch)
+	if l.random.IntN(2) == 0 {
+		l.do("discard " + branch)
+		l.hasDeletedShared = true
+	}
+	after := itemsAt(l.db, "/d")
+	for id := range after {
+		l.moved[id] = before.path(id) != after.path(id)
+		l.renewed[id] = before[id] == item{} // each laptop's merge has made a node of its own
+	}
+	return after
 }
 
 func (l *laptop) day() {
@@ -256,13 +273,24 @@ func TestTwoLaptopsLoseNoValueAndMeetNoNeedlessConflict(t *testing.T) {
 		random, shared := rand.New(rand.NewPCG(seed, 1)), open(t)
 		play(t, shared, `put d/a 00000a.0; put d/b 00000b.0; put d/e/c 00000c.0; put d/e/f 00000f.0; patch d/e {id "00000e"}`)
 		for day := 0; day < 7 && !t.Failed(); day++ {
+			newLaptop := func(name string, db *stardust.DB) *laptop {
+				return &laptop{T: t, random: random, name: name, db: db, renewed: make(map[string]bool), moved: make(map[string]bool)}
+			}
+			author, sharesBranch := newLaptop("both", shared), random.IntN(3) == 0
+			if sharesBranch {
+				author.do("fork /shared")
+				for range 4 {
+					author.work("/shared")
+				}
+			}
 			ours, common, revision := copyOf(t, shared), itemsAt(shared, "/d"), latest(shared)
 			must(must(ours.Snapshot()).Pin(t.Context())) // as the bookmark of a remote does
-			var sides []*laptop
-			for i, db := range []*stardust.DB{ours, shared} {
-				l := &laptop{T: t, random: random, name: []string{"ours", "theirs"}[i], db: db, renewed: make(map[string]bool), moved: make(map[string]bool)}
+			sides, unmerged := []*laptop{newLaptop("ours", ours), newLaptop("theirs", shared)}, common
+			for _, l := range sides {
+				if sharesBranch {
+					common = l.publish("/shared", unmerged) // as in git, what both have merged is common
+				}
 				l.day()
-				sides = append(sides, l)
 			}
 			mine, theirs := itemsAt(ours, "/d"), itemsAt(shared, "/d")
 			report := must(replay.Commits(t.Context(), ours, shared, revision))
@@ -270,7 +298,10 @@ func TestTwoLaptopsLoseNoValueAndMeetNoNeedlessConflict(t *testing.T) {
 			checkNothingIsLost(t, shared, report.Conflicts, common, mine, theirs)
 			want := merged(common, mine, theirs)
 			hasConflictingMerge := slices.ContainsFunc(sides[0].afterMerges, func(then items) bool { return merged(common, then, theirs) == nil })
-			if want != nil && !hasConflictingMerge && !sides[0].isUntraceable() && !sides[1].isUntraceable() {
+			// A later merge replaces the record of an earlier one, so a forget can take the last trace of a deleted branch's merge.
+			isMergeUnknown := slices.ContainsFunc(sides, func(l *laptop) bool { return l.hasDeletedShared && l.hasForgotten && len(l.afterMerges) > 0 })
+			if want != nil && !hasConflictingMerge && !isMergeUnknown && !sides[0].isUntraceable() && !sides[1].isUntraceable() {
+				_ = do(shared, "discard /shared") // a branch that stays fails the count below
 				got := itemsAt(shared, "/d")
 				if len(report.Conflicts) > 0 || !maps.Equal(got, want) || len(itemsAt(shared, "/")) != len(want)+1 {
 					t.Errorf("got  %v\nwant %v", got, want)
