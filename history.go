@@ -359,7 +359,7 @@ const maxRunPaths = 64
 // If fn returns nil, the run is marked as finished. That takes an extra commit, unless an import's last commit has
 // already finished the run. [DB.Forget] counts finished runs, and keeps only the last revision of each.
 //
-// A run that changes nothing is recorded only if another job has stored its files first: see docs/retention.md.
+// A run that changes nothing is recorded only if another job has stored its files first: see docs/reference/retention.md.
 // Imports create a run automatically. Within another run, Run only calls fn.
 //
 // Run returns fn's error; StatusInvalidArgument for a destination or file that is not a valid path, or for an

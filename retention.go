@@ -15,7 +15,7 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
-// ForgetOptions select the revisions that [DB.Forget] keeps; docs/retention.md has the rules. The Keep options
+// ForgetOptions select the revisions that [DB.Forget] keeps; docs/reference/retention.md has the rules. The Keep options
 // count finished runs (see [DB.Run]) and standalone commits, in time order. They are applied once to all runs
 // together, and again to each [Series] separately. Keeping a run means keeping its last revision.
 //

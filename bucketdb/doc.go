@@ -30,6 +30,6 @@
 // Nothing needs cleaning up: a Push, Pull or Clone that was interrupted resumes when it
 // is run again.
 //
-// The guide is docs/bucket.md. docs/design/replication.md has the model and its rules, and
+// The guides are docs/bucket.md and docs/replicate.md. docs/design/replication.md has the model and its rules, and
 // docs/design/formats-bucket.md the bytes.
 package bucketdb

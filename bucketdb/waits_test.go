@@ -259,7 +259,7 @@ func growTables(c *cluster, m server) {
 	kit.Must(c.t, errOf(b.Commit()))
 }
 
-// The bounds of the calls, from "What a call waits for" in docs/bucket.md.
+// The bounds of the calls, from "What a call waits for" in docs/reference/buckets.md.
 const (
 	readBound = 900 * time.Millisecond // its own requests, and the patience with others'
 	// A write takes its turn with the other writes of this test, behind a request that is sent again.

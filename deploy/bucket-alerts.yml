@@ -1,4 +1,4 @@
-# Prometheus alerting rules for "stardust replicate" and "stardust push --follow"; see docs/bucket.md.
+# Prometheus alerting rules for "stardust replicate" and "stardust push --follow"; see docs/replicate.md.
 groups:
   - name: stardust-bucket
     rules:

@@ -632,7 +632,7 @@ func TestSimulationOfSalvage(t *testing.T) {
 						copy(damaged[at:], earlier[at:][:container.PageSize])
 					}
 				}
-				several := stale && trial > 1 // docs/repair.md and docs/limits.md have the two limits of this case
+				several := stale && trial > 1 // docs/repair.md has the two limits of this case
 				got, report := u.salvageReport(damaged, !forgets && !several)
 				// If the log and the nodes both went back, they agree on the earlier tree.
 				same := maps.Equal(got, want) || several && maps.Equal(got, wasBefore)

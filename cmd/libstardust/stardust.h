@@ -366,7 +366,7 @@ stardust_result stardust_db_check(stardust_db db, const stardust_watch *watch);
  * tree's directory into (0 is the root). options is 0 or a document with workers,
  * host, exclude (an array of gitignore patterns), and the booleans delete,
  * deleteExcluded, allowEmpty and strict. A deletion that looks like a mistake is
- * refused as a conflict, or listed in the report's warnings; see Guards in docs/backups.md.
+ * refused as a conflict, or listed in the report's warnings; see Guards in docs/reference/backups.md.
  * The report, also with a failure, has directories, files, bytes, created,
  * updated, unchanged, skipped, failed and problems (the first 1000, each with
  * path, error and skipped; bytes of a path that are no UTF-8 are escaped). What
@@ -1091,7 +1091,7 @@ stardust_result stardust_db_remove_retention(stardust_db db);
  *   bytes     the stored size of the content that went
  *   stays     what the file still has; empty if nothing. Each has a message, and the
  *             reason shared, unnamed, namesake, in_use, uncompacted or set_aside
- *             (docs/services.md). Some have another file's path and revision, and bytes
+ *             (docs/reference/retention.md). Some have another file's path and revision, and bytes
  *   places    the replicas, which keep their copies until a push and a gc
  *   policies  the paths whose policies went
  *

@@ -269,7 +269,7 @@ func TestReplicateNamesTheConflictsOfItsLastCommits(t *testing.T) {
 	s.mustEnd(s.elsewhere().start("stardust cat db $(stardust ls db | grep conflict) | grep ours"), 0, "")
 }
 
-// The steps are those of docs/bucket.md.
+// The steps are those of docs/replicate.md.
 func TestAServiceGoesBackToAPointInTime(t *testing.T) {
 	s := newSite(t)
 	s.mustEnd(s.start("stardust mkdir db good"), 0, "")

@@ -12,7 +12,7 @@ from pathlib import Path
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
 PAGES = "*.md", "docs/**/*.md", "bindings/README.md", "client/typescript/README.md", "examples/**/README.md"
-IMAGES = "docs/*.png"
+IMAGES = "docs/*.png", "docs/*.svg"
 # A block of code, which must stay as it is, or a relative link.
 CODE_OR_LINK = re.compile(r"```.*?```|\[(?P<text>[^\[\]]+)\]\((?P<target>[^:#)\s]+)(#[^)\s]+)?\)", re.DOTALL)
 # In the repository, these pages can only say how to build their reference.
@@ -38,7 +38,7 @@ def for_the_site(page: Path, published: set[Path]) -> str:
 
 
 def copy_manual(to: Path) -> None:
-    published = {file for pattern in (*PAGES, IMAGES) for file in ROOT.glob(pattern) if "node_modules" not in file.parts}
+    published = {file for pattern in (*PAGES, *IMAGES) for file in ROOT.glob(pattern) if "node_modules" not in file.parts}
     for file in published:
         copy = to / file.relative_to(ROOT)
         copy.parent.mkdir(parents=True, exist_ok=True)
