@@ -4,6 +4,7 @@
 //	go run ./bench                                         every case
 //	go run ./bench -only mirror                            those with the word in their name
 //	go run ./bench -only backup -page docs/benchmarks.md   also write the case's tables into the page
+//	go run ./bench -summary                                update the README's table and chart from that page
 //
 // Run it in the root of the source tree, after "make bench-deps", which installs the peers.
 // docs/benchmarks.md describes the method.
@@ -75,7 +76,11 @@ func run() error {
 	profile := flag.String("cpuprofile", "", "write a CPU profile of the run to this file")
 	flag.DurationVar(&b.soakTime, "soak", 10*time.Minute, "how long each soak case runs; those run only with -only soak")
 	flag.IntVar(&b.nights, "nights", 365, "nights of each nights case; those run only with -only nights")
+	summary := flag.Bool("summary", false, "measure nothing, and make the README's table and chart from docs/benchmarks.md")
 	flag.Parse()
+	if *summary {
+		return writeSummary()
+	}
 	if min(b.rounds, b.objects, b.files) < 1 {
 		return errors.New("-rounds, -objects and -files must be at least 1")
 	}

@@ -1,0 +1,187 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"html"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// The README's table and its chart are both made from the tables of docs/benchmarks.md, so the three cannot disagree.
+const (
+	summarySource = "docs/benchmarks.md"
+	summaryChart  = "docs/benchmarks.svg"
+	summaryPage   = "README.md"
+	summaryBegin  = "<!-- results: written by go run ./bench -summary -->\n"
+)
+
+// headline is a row of the page that the README quotes.
+type headline struct {
+	task       string
+	table, row string  // the first cell of the table's header, and that of the row
+	unit       float64 // of the cells, in seconds
+	ours       string
+	peers      []string // their columns; the fastest counts
+	peerName   string   // empty means the name of that column
+}
+
+func headlines() []headline {
+	const us, ms = 1e-6, 1e-3
+	const files, queries, rows = "µs for each file", "µs of CPU among 100,000 files", "µs for a row"
+	sqlite, backups, slate := []string{"SQLite"}, []string{"restic", "borg", "kopia"}, []string{"SlateDB's mirror"}
+	return []headline{
+		{"Back up Go's source tree", "Go's source tree", "first backup", 1, "stardust", backups, ""},
+		{"Restore Go's source tree", "Go's source tree", "restore", 1, "stardust", backups, ""},
+		{"Write a 64 MiB file", files, "64 MiB: put", us, "Stardust", sqlite, ""},
+		{"Read a 1 KB file again", files, "1 KB: read again", us, "Stardust", sqlite, ""},
+		{"Repeated search with facets", queries, "the library's page, after two writes", us, "Stardust", sqlite, ""},
+		{"Polars query through the mirror", "ms for a query; requests; those for data", "Polars, its Parquet files", ms, "sidecar", []string{"direct"}, "bucket"},
+		{"SlateDB get, with the Rust crate", rows, "get, one caller", us, "with the crate", slate, ""},
+		{"Write a 1 KB file durably", files, "1 KB: put", us, "Stardust", sqlite, ""},
+		{"Run a small transaction", files, "1 KB: transaction", us, "Stardust", sqlite, ""},
+		{"Read a 1 KB file the first time", files, "1 KB: read, the first time", us, "Stardust", sqlite, ""},
+		{"First search with facets", queries, "the library's page, the first time", us, "Stardust", sqlite, ""},
+		{"Find a rare label", queries, "a rare label", us, "Stardust", sqlite, ""},
+		{"SlateDB get, over HTTP", rows, "get, one caller", us, "sidecar alone", slate, ""},
+	}
+}
+
+// comparison is a headline with its times, in seconds.
+type comparison struct {
+	task, peer   string
+	ours, theirs float64
+}
+
+// compare looks a headline up in the page.
+func (h headline) compare(page string) (c comparison, err error) {
+	c = comparison{task: h.task, theirs: math.Inf(1)}
+	c.ours, err = h.figure(page, h.ours)
+	for _, peer := range h.peers {
+		seconds, missing := h.figure(page, peer)
+		err = errors.Join(err, missing)
+		if seconds < c.theirs {
+			c.peer, c.theirs = peer, seconds
+		}
+	}
+	if h.peerName != "" {
+		c.peer = h.peerName
+	}
+	return c, err
+}
+
+// figure returns the time with which a cell of the headline's row begins.
+func (h headline) figure(page, column string) (seconds float64, _ error) {
+	var header []string
+	for line := range strings.Lines(page) {
+		cells := strings.Split(strings.Trim(line, "| \n"), " | ")
+		if !strings.HasPrefix(line, "|") {
+			header = nil
+		} else if header == nil {
+			header = cells
+		}
+		at := slices.Index(header, column)
+		if at < 0 || at >= len(cells) || header[0] != h.table || cells[0] != h.row {
+			continue
+		}
+		first, _, _ := strings.Cut(strings.NewReplacer(",", "", ";", " ").Replace(cells[at]), " ")
+		value, err := strconv.ParseFloat(first, 64)
+		return value * h.unit, err
+	}
+	return 0, fmt.Errorf("%s has no table %q with the row %q and the column %q", summarySource, h.table, h.row, column)
+}
+
+// summarize returns the new content of the README and the chart, by their paths below root.
+func summarize(root string) (map[string]string, error) {
+	page, errPage := os.ReadFile(filepath.Join(root, summarySource))
+	readme, errReadme := os.ReadFile(filepath.Join(root, summaryPage))
+	if err := errors.Join(errPage, errReadme); err != nil {
+		return nil, err
+	}
+	var all []comparison
+	for _, h := range headlines() {
+		c, err := h.compare(string(page))
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, c)
+	}
+	before, rest, _ := strings.Cut(string(readme), summaryBegin)
+	_, after, found := strings.Cut(rest, endMarker)
+	if !found {
+		return nil, fmt.Errorf("%s lacks the markers of its results", summaryPage)
+	}
+	return map[string]string{summaryPage: before + summaryBegin + "\n" + summaryTable(all) + "\n" + endMarker + after, summaryChart: chart(all)}, nil
+}
+
+func writeSummary() error {
+	files, err := summarize(".")
+	for path, text := range files {
+		err = errors.Join(err, os.WriteFile(path, []byte(text), 0o600))
+	}
+	return err
+}
+
+func summaryTable(all []comparison) string {
+	var out strings.Builder
+	out.WriteString("| Task | Stardust | Alternative |\n|---|---|---|\n")
+	for _, c := range all {
+		fmt.Fprintf(&out, "| %s | %s | %s %s |\n", c.task, inUnit(c.ours), c.peer, inUnit(c.theirs))
+	}
+	return out.String()
+}
+
+// inUnit writes a time in the largest unit of which it has at least one.
+func inUnit(seconds float64) string {
+	switch {
+	case seconds >= 1:
+		return rounded(seconds) + " s"
+	case seconds >= 1e-3:
+		return rounded(seconds*1e3) + " ms"
+	}
+	return rounded(seconds*1e6) + " µs"
+}
+
+func rounded(value float64) string {
+	if value < 10 {
+		return fmt.Sprintf("%.1f", value)
+	}
+	return fmt.Sprintf("%.0f", value)
+}
+
+// chart draws a bar for each ratio, on a logarithmic scale. It points right where Stardust is faster.
+func chart(all []comparison) string {
+	const width, top, rowHeight, axis, longestBar = 820, 44, 26, 560, 165
+	all = slices.Clone(all)
+	slices.SortStableFunc(all, func(a, b comparison) int { return cmp.Compare(a.ours/a.theirs, b.ours/b.theirs) })
+	widest := 0.0
+	for _, c := range all {
+		widest = max(widest, math.Abs(math.Log(c.theirs/c.ours)))
+	}
+	height := top + len(all)*rowHeight + 30
+	var out strings.Builder
+	fmt.Fprintf(&out, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" width="%[1]d" height="%[2]d" font-family="sans-serif" font-size="13" fill="#1c2430">
+<rect width="%[1]d" height="%[2]d" rx="8" fill="#fff"/>
+<text x="%[3]d" y="26" text-anchor="end" font-weight="bold" fill="#b4500f">Stardust is slower</text>
+<text x="%[4]d" y="26" font-weight="bold" fill="#2563a8">Stardust is faster</text>
+<text x="%[5]d" y="%[6]d" text-anchor="middle" font-size="11" fill="#55606e">logarithmic scale</text>
+`, width, height, axis-10, axis+10, axis, height-10)
+	for i, c := range all {
+		y, ratio := top+i*rowHeight, math.Max(c.theirs/c.ours, c.ours/c.theirs)
+		length := int(math.Round(longestBar * math.Log(ratio) / widest))
+		x, label, anchor, color := axis, axis+length+6, "start", "#2563a8"
+		if c.ours > c.theirs {
+			x, label, anchor, color = axis-length, axis-length-6, "end", "#b4500f"
+		}
+		fmt.Fprintf(&out, `<text x="14" y="%d">%s <tspan fill="#55606e">vs. %s</tspan></text>`, y+13, html.EscapeString(c.task), html.EscapeString(c.peer))
+		fmt.Fprintf(&out, `<rect x="%d" y="%d" width="%d" height="18" fill="%s"/>`, x, y, length, color)
+		fmt.Fprintf(&out, "<text x=\"%d\" y=\"%d\" text-anchor=\"%s\">%s×</text>\n", label, y+13, anchor, rounded(ratio))
+	}
+	fmt.Fprintf(&out, "<path d=\"M%d %dV%d\" stroke=\"#1c2430\"/>\n</svg>\n", axis, top-8, top+len(all)*rowHeight)
+	return out.String()
+}
