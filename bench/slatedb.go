@@ -37,7 +37,10 @@ type slateUpstream struct {
 	close func()
 }
 
-func (b *bench) openUpstream() (*slateUpstream, error) {
+func (b *bench) openUpstream() (*slateUpstream, error) { return b.openUpstreamNamed("") }
+
+// openUpstreamNamed returns an upstream that gives a name in its Server header, or its own if server is empty.
+func (b *bench) openUpstreamNamed(server string) (*slateUpstream, error) {
 	store := memstore.New(nil)
 	handler, err := gateway.NewHandler(nil, gateway.Options{
 		Buckets: map[string]objectstore.Store{
@@ -48,12 +51,32 @@ func (b *bench) openUpstream() (*slateUpstream, error) {
 	if err != nil {
 		return nil, err
 	}
-	url, stop, err := b.serve(gateway.NewServer(handler, gateway.ServerOptions{}).Serve)
+	named := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if server != "" {
+			w = renamedServer{w, server}
+		}
+		handler.ServeHTTP(w, r)
+	})
+	url, stop, err := b.serve(gateway.NewServer(named, gateway.ServerOptions{}).Serve)
 	if err != nil {
 		return nil, err
 	}
 	return &slateUpstream{store, url, stop}, nil
 }
+
+// renamedServer replaces the Server header of an answer.
+type renamedServer struct {
+	http.ResponseWriter
+	name string
+}
+
+func (w renamedServer) WriteHeader(status int) {
+	w.Header().Set("Server", w.name)
+	w.ResponseWriter.WriteHeader(status)
+}
+
+// Unwrap lets an http.ResponseController set deadlines.
+func (w renamedServer) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
 // openSidecar serves the slow bucket through a mirror of the database at root,
 // as the bucket benchBucket, with all defaults.

@@ -22,12 +22,32 @@ func slateFills(b *bench) error {
 	if err != nil {
 		return err
 	}
-	upstream, err := b.openUpstream()
+	// The sidecar leaves the SHA-256 of an upload to a bucket that is known to check it, and computes it for any other.
+	// Both buckets here are the same server, which does check it. They differ only in the name that they give.
+	checking, err := b.openUpstreamNamed("MinIO")
 	if err != nil {
 		return err
 	}
-	defer upstream.close()
-	var loads, warms []step
+	defer checking.close()
+	other, err := b.openUpstream()
+	if err != nil {
+		return err
+	}
+	defer other.close()
+	b.figures.begin("µs for a row", "with the crate", "SlateDB's mirror")
+	loads, _ := b.fillSteps(program, checking)
+	if err := b.summarize("load 200 MB, a bucket like Amazon S3 or MinIO", 1.1, fillRows, loads...); err != nil {
+		return err
+	}
+	loads, warms := b.fillSteps(program, other)
+	if err := b.summarize("load 200 MB, any other bucket", 1.1, fillRows, loads...); err != nil {
+		return err
+	}
+	return b.summarize("warm a new node", 0.8, fillRows, warms...)
+}
+
+// fillSteps returns the steps that load a database, and those that then warm a new node. Ours come first.
+func (b *bench) fillSteps(program string, upstream *slateUpstream) (loads, warms []step) {
 	for _, way := range []string{"crate", "own_mirror"} {
 		var node rustReader
 		root := "filled-" + way
@@ -43,11 +63,7 @@ func slateFills(b *bench) error {
 		})
 		warms = append(warms, step{work: start, after: stop})
 	}
-	b.figures.begin("µs for a row", "with the crate", "SlateDB's mirror")
-	if err := b.summarize("load 200 MB", 1.1, fillRows, loads...); err != nil {
-		return err
-	}
-	return b.summarize("warm a new node", 0.8, fillRows, warms...)
+	return loads, warms
 }
 
 // remove deletes a database.

@@ -58,7 +58,7 @@ func alertCases() map[string]alertCase {
 		s.put(string(output), make([]byte, sstSize))
 	}
 	return map[string]alertCase{
-		"nothing is wrong": {during: func(s *scene) { s.read(latestManifest); getSST(s); getWAL(nil)(s) }},
+		"nothing is wrong":                     {during: func(s *scene) { s.read(latestManifest); getSST(s); getWAL(nil)(s) }},
 		"the databases do not fit their limit": {before: overLimit, during: useTenants},
 		"the files do not fit their limit": {
 			before: func(s *scene) {
