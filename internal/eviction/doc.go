@@ -10,11 +10,16 @@
 // since when. That is what a copy saves, or would save. An object without a copy gets room in these steps:
 //
 //  1. Its misses must pay a price, so that an object that is read once starts no download. Free room has no price,
-//     and the bytes of a whole read, which arrive anyway, have a lower one.
-//  2. Spare copies make way. Those are the copies that nobody needs; see [Need].
+//     and without a RequestCost the bytes of a whole read, which arrive anyway, have none.
+//  2. Spare copies make way. Those are the copies that nobody needs; see [Need]. For their room, the objects of one
+//     user pay a single price together; see [Cache.Need].
 //  3. The least recently read copies are ranked by what they save for each byte, in the period of the object's own
 //     reads. A copy that was not read in that period saves nothing.
 //  4. The lowest make way, if the object saves requiredAdvantage times as much as they do together.
+//
+// A scan or a compaction reads each byte once, in long reads, and says nothing of the reads to come. So with a
+// RequestCost, the first pass of long misses over an object saves nothing, and pays only its bytes, which is less
+// than the price.
 //
 // An object that is new has a short period, so it displaces whatever has fallen silent. An object that has lost its
 // copy and comes back has a long period, so it leaves its equals alone. A loop therefore keeps a part of its objects.

@@ -1,45 +1,139 @@
 package eviction_test
 
 import (
+	"encoding/csv"
+	"os"
+	"slices"
+	"strconv"
 	"testing"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
-// With -v, this prints the table of docs/design/decisions/mirror.md.
+// With -v, this prints the rows of the first two tables of "The traces" in
+// docs/design/decisions/mirror.md.
 func TestEachTraceStaysWithinItsRequestsAndBytes(t *testing.T) {
 	need.NoRace(t)
 	need.SlowUnderWine(t)
+	releases := readReleases(t)
 	for _, l := range loads {
-		trace := l.trace(0)
-		direct, got := trace.direct(), play(t, trace)
+		trace := setting{}.trace(l.make)
+		direct, got := trace.direct(), releases.check(t, l, setting{}, trace)
 		if testing.Verbose() {
-			t.Logf("| %s | %d | %d | %d | %d | %.2f |", l.name, direct.requests, l.released, got.requests, withForesight(trace), float64(got.bytes)/float64(direct.bytes))
+			t.Logf("| %s | %d | %d | %d | %d | %.2f |", l.name, direct.requests, releases[[2]string{l.name, setting{}.String()}][0],
+				got.requests, withForesight(trace), float64(got.bytes)/float64(direct.bytes))
 		}
-		if got.requests > l.most.requests || got.bytes > l.most.bytes {
-			t.Errorf("%s: %+v, want at most %+v", l.name, got, l.most)
-		}
-		if got.requests > l.released*11/10 {
-			t.Errorf("%s: %d requests, and release 0.10 makes %d", l.name, got.requests, l.released)
-		}
-		if !trace.isSlateDB && got.bytes > direct.bytes*17/10 {
-			t.Errorf("%s: %d bytes were fetched for the %d that were read", l.name, got.bytes, direct.bytes)
+		wantAtMost(t, l.name, got, l.most)
+	}
+}
+
+// This plays the traces that are quick at the real size of an SST. TestEachTraceInEverySetting plays all.
+func TestTracesWithAFewLargeSSTs(t *testing.T) {
+	need.NoRace(t)
+	need.SlowUnderWine(t)
+	releases, largest := readReleases(t), setting{size: 256 * mib}
+	most := map[string]traffic{"a busy tenant comes last": {891, 849 * mib}, "four equal tenants, room for two": {3284, 576 * mib}}
+	for _, l := range loads {
+		for _, s := range []setting{largest, {size: 64 * mib, startsFull: true, hasNight: true}} {
+			trace := s.trace(l.make)
+			if !trace.isSlateDB || trace.size() > 3<<30 {
+				continue
+			}
+			got := releases.check(t, l, s, trace)
+			bound, isBounded := most[l.name]
+			if isBounded && s == largest {
+				wantAtMost(t, l.name, got, bound)
+			}
 		}
 	}
+}
+
+// With -v, this prints each trace's requests. Under lru, large files take a quarter of an hour, and need STARDUST_LONG.
+func TestEachTraceInEverySetting(t *testing.T) {
+	need.BeforeRelease(t)
+	need.Long(t)
+	need.NoRace(t)
+	releases := readReleases(t)
+	for _, s := range settings() {
+		t.Run(s.String(), func(t *testing.T) {
+			for _, l := range loads {
+				trace := s.trace(l.make)
+				if trace.isSlateDB || s.size == 0 || os.Getenv(need.LongVariable) != "" {
+					t.Logf("%q,%s,%d", l.name, s, releases.check(t, l, s, trace).requests)
+				}
+			}
+		})
+	}
+}
+
+func wantAtMost(t *testing.T, what string, got, most traffic) {
+	t.Helper()
+	if got.requests > most.requests || got.bytes > most.bytes {
+		t.Errorf("%s: %+v, want at most %+v", what, got, most)
+	}
+}
+
+// releases has the requests of 0.10 and 0.11 for the names of a load and a setting. They are what
+// TestEachTraceInEverySetting prints when these test files are copied into the source of that release.
+type releases map[[2]string][2]int64
+
+func readReleases(t *testing.T) releases {
+	file, err := os.Open("testdata/releases.csv")
+	kit.Must(t, err)
+	defer file.Close()
+	rows, err := csv.NewReader(file).ReadAll()
+	kit.Must(t, err)
+	all := releases{}
+	for _, row := range rows[1:] {
+		var requests [2]int64
+		for i := range requests {
+			requests[i], err = strconv.ParseInt(row[2+i], 10, 64)
+			kit.Must(t, err)
+		}
+		all[[2]string(row)] = requests
+	}
+	return all
+}
+
+// allowedPercent returns how many requests a trace may need for each hundred of a release. "The price" in
+// docs/design/decisions/mirror.md explains the exceptions.
+func allowedPercent(l load, s setting) int64 {
+	switch {
+	case l.name == "flushes of skewed tenants" && s.size > 0 && !s.hasNight,
+		l.name == "a giant tenant that is rarely read" && s == setting{size: 256 * mib}:
+		return 125
+	case l.name == "hot tenants that shift after a pause" && s.size == 64*mib && s.hasNight:
+		return 130
+	}
+	return 110
+}
+
+// check plays the trace of a load in a setting, and compares its requests with those of both releases.
+func (r releases) check(t *testing.T, l load, s setting, trace *trace) traffic {
+	t.Helper()
+	got, released := play(t, trace), r[[2]string{l.name, s.String()}]
+	if got.requests > slices.Min(released[:])*allowedPercent(l, s)/100 {
+		t.Errorf("%s, %s: %d requests; 0.10 makes %d, and 0.11 %d", l.name, s, got.requests, released[0], released[1])
+	}
+	if !trace.isSlateDB && got.bytes > trace.direct().bytes*17/10 {
+		t.Errorf("%s, %s: %d bytes were fetched for the %d that were read", l.name, s, got.bytes, trace.direct().bytes)
+	}
+	return got
 }
 
 func TestAHugeDatabaseDoesNotHideTheMissesOfABusyOne(t *testing.T) {
 	need.NoRace(t)
 	need.SlowUnderWine(t)
-	trace := load{make: func(t *trace) {
-		quiet, huge, busy := t.databases(1, 1, sst), t.databases(1, 12_000, sst), t.databases(1, 1, sst)
-		t.limit, t.pace = sst, time.Second
+	trace := setting{}.trace(func(t *trace) {
+		quiet, huge, busy := t.databases(1, 1, t.sst), t.databases(1, 12_000, t.sst), t.databases(1, 1, t.sst)
+		t.limit, t.pace = t.sst, time.Second
 		t.get(quiet...)
 		for range 30 {
 			t.get(huge[0], busy[0])
 		}
-	}}.trace(0)
+	})
 	got := play(t, trace)
 	if got.requests > 30+20 {
 		t.Errorf("%d requests", got.requests)

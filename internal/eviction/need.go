@@ -10,26 +10,32 @@ import (
 // to be downloaded. The maps have a lower bound of each object's bytes. NeedOf must answer for after already. If
 // after is nil, the user has left.
 //
-// Spare copies make way only if all the objects fit then. An object that gets no room gets no entry either, since a
-// large user would push out the histories of all others.
+// Spare copies make way if all the objects fit then. Otherwise the user's recent misses must first pay, together, for
+// the download of one object, so that a glance at a large user evicts nothing. An object that gets no room gets no
+// entry either, since a large user would push out the histories of all others.
 func (c *Cache) Need(before, after map[objectstore.Path]int64) (booked []objectstore.Path) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.replace(onlyIn(before, after), onlyIn(after, before), after == nil)
 	var lacking []objectstore.Path
-	claimed := c.used.claimed
+	claimed, paid := c.used.claimed, int64(0)
 	for path, size := range after {
 		e := c.peek(path)
 		if !e.isKept {
 			lacking = append(lacking, path)
 			claimed += max(e.size, size) - e.reserved
+			paid += c.recentlyPaid(e.history)
 		}
 	}
 	slices.Sort(lacking)
 	for _, path := range lacking {
 		known := c.peek(path)
 		size := max(known.size, after[path])
-		if claimed > c.capacity && !known.isLocal && c.used.total+size > c.capacity && c.NeedOf(path) != Exempt {
+		taken := c.used.total
+		if paid >= c.price(0, size) {
+			taken = c.used.claimed // spare copies are free room
+		}
+		if claimed > c.capacity && !known.isLocal && taken+size > c.capacity && c.NeedOf(path) != Exempt {
 			continue
 		}
 		e := c.entry(path)
@@ -39,6 +45,14 @@ func (c *Cache) Need(before, after map[objectstore.Path]int64) (booked []objects
 		}
 	}
 	return booked
+}
+
+// recentlyPaid returns what an object's misses have paid within Config.Memory, apart from a first pass.
+func (c *Cache) recentlyPaid(h history) int64 {
+	if c.now()-h.lastRead >= int64(c.Memory) {
+		return 0
+	}
+	return min(h.unpaid, h.saved)
 }
 
 // replace lets go of some objects, and hands their history to the added ones: what a compaction writes is read as

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"regexp"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -27,7 +28,7 @@ import (
 type traffic struct{ requests, bytes int64 }
 
 // player plays a trace through a real mirror, in simulated time. All objects are zeros, which neither the bucket nor
-// the disk stores. It uses only what release 0.10 exports, so that these test files also measure that release.
+// the disk stores. It uses only what release 0.10 exports, so that these test files also measure the releases.
 type player struct {
 	*testing.T
 	trace     *trace
@@ -35,11 +36,15 @@ type player struct {
 	mirror    *mirror.Mirror
 	manifests map[int]uint64    // the newest of each database
 	lastPolls map[int]time.Time // of the databases that clients have used
+	openReads []io.ReadCloser
+	buffer    []byte
 }
 
 func play(t *testing.T, tr *trace) (asked traffic) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // so that downloads and reads interleave alike in each run
 	synctest.Test(t, func(t *testing.T) {
 		p := &player{T: t, trace: tr, bucket: &bucket{Store: memory.New(nil)}, manifests: map[int]uint64{}, lastPolls: map[int]time.Time{}}
+		p.buffer = make([]byte, 256*kib)
 		for number, object := range tr.objects {
 			p.bucket.sizes.Store(p.path(number), object.size)
 		}
@@ -91,8 +96,13 @@ func (p *player) waitUntil(then time.Time) {
 }
 
 func (p *player) do(s step) {
-	if s.verb == commit {
+	switch s.verb {
+	case commit:
 		p.commit(s.database, s.live)
+		return
+	case begin:
+		p.bucket.requests.Store(0)
+		p.bucket.bytes.Store(0)
 		return
 	}
 	if p.trace.isSlateDB {
@@ -100,21 +110,36 @@ func (p *player) do(s step) {
 	}
 	switch s.verb {
 	case write:
-		_, err := p.mirror.Put(p.Context(), p.path(s.object), objectstore.Bytes(make([]byte, s.length)), nil)
+		_, err := p.mirror.Put(p.Context(), p.path(s.object), objectstore.ReaderAt(hollowFile{}, s.length), nil)
 		kit.Must(p, err)
 	case readRange:
-		p.read(p.path(s.object), objectstore.Bounded(s.from, s.from+s.length))
+		p.beginRead(p.path(s.object), objectstore.Bounded(s.from, s.from+s.length))
 	default:
-		p.read(p.path(s.object), nil)
+		p.beginRead(p.path(s.object), nil)
+	}
+	if !s.overlaps {
+		p.finishReads()
 	}
 }
 
-func (p *player) read(path objectstore.Path, part *objectstore.Range) {
+func (p *player) beginRead(path objectstore.Path, part *objectstore.Range) {
 	result, err := p.mirror.Get(p.Context(), path, &objectstore.GetOptions{Range: part})
 	kit.Must(p, err)
-	_, err = io.Copy(io.Discard, result.Body)
-	kit.Must(p, err)
-	kit.Must(p, result.Body.Close())
+	p.openReads = append(p.openReads, result.Body)
+}
+
+// finishReads reads and closes the open bodies. To save time it skips the bytes of a copy, which the mirror has
+// counted already.
+func (p *player) finishReads() {
+	for _, body := range p.openReads {
+		_, isCopy := body.(io.ReaderAt)
+		if !isCopy {
+			_, err := io.CopyBuffer(struct{ io.Writer }{io.Discard}, body, p.buffer)
+			kit.Must(p, err)
+		}
+		kit.Must(p, body.Close())
+	}
+	p.openReads = nil
 }
 
 // commit writes a database's next manifest. A checkpoint keeps the one before, as after a compaction.
@@ -139,9 +164,13 @@ func (p *player) commit(database int, live []int) {
 func (p *player) pollIfDue(database int) {
 	if time.Since(p.lastPolls[database]) >= time.Minute {
 		p.lastPolls[database] = time.Now()
-		p.read(slatedb.ManifestPath(rootOf(database), p.manifests[database]), nil)
+		_, _, err := objectstore.ReadAll(p.Context(), p.mirror, slatedb.ManifestPath(rootOf(database), p.manifests[database]))
+		kit.Must(p, err)
 	}
 }
+
+// latency is how long the bucket takes to answer.
+const latency = 5 * time.Millisecond
 
 // bucket stores manifests, makes up all other objects, and counts the reads of those.
 type bucket struct {
@@ -162,9 +191,9 @@ func (b *bucket) Get(ctx context.Context, path objectstore.Path, options *object
 	}
 	result := &objectstore.GetResult{Meta: objectstore.ObjectMeta{Path: path, Size: size.(int64), ETag: "zeros"}, Start: start, End: end}
 	if !options.Head {
-		result.Body = io.NopCloser(io.LimitReader(countedZeros{&b.bytes}, end-start))
+		result.Body = io.NopCloser(io.LimitReader(&zeros{count: &b.bytes, isPaced: options.Range == nil}, end-start))
 	}
-	return result, clock.Sleep(ctx, 5*time.Millisecond)
+	return result, clock.Sleep(ctx, latency)
 }
 
 func (b *bucket) Put(ctx context.Context, path objectstore.Path, body objectstore.Body, options *objectstore.PutOptions) (*objectstore.PutResult, error) {
@@ -175,11 +204,22 @@ func (b *bucket) Put(ctx context.Context, path objectstore.Path, body objectstor
 	return b.Store.Put(ctx, path, body, options)
 }
 
-type countedZeros struct{ count *atomic.Int64 }
+// zeros is the body of a GET. That of a whole object is paced: each 8 MiB take as long as a request. A download's
+// further GETs would otherwise race with a first one that takes no time, and their number would be chance.
+type zeros struct {
+	count   *atomic.Int64
+	isPaced bool
+	sent    int64
+}
 
-func (z countedZeros) Read(p []byte) (int, error) {
+func (z *zeros) Read(p []byte) (int, error) {
 	clear(p)
 	z.count.Add(int64(len(p)))
+	before := z.sent
+	z.sent += int64(len(p))
+	if z.isPaced && z.sent/(8*mib) > before/(8*mib) {
+		return len(p), clock.Sleep(context.Background(), latency)
+	}
 	return len(p), nil
 }
 

@@ -15,6 +15,9 @@ const (
 	// requestsInPrice is how many requests an object's misses pay beside its bytes. A download in vain then adds at
 	// most a tenth to the requests.
 	requestsInPrice = 10
+	// longReadDivisor divides Config.RequestCost into the length of the shortest long read. A scan by shorter reads
+	// makes so many requests that a copy pays off before the scan ends.
+	longReadDivisor = 4
 	// extraCandidates is how many more copies are ranked than have to make way. It bounds the time of a decision.
 	extraCandidates = 32
 	// longestLoop is how many times the limit may be read between two passes of a loop. An object that was only
@@ -30,6 +33,8 @@ type history struct {
 	saved, since int64 // the cost of all reads since a time
 	lastRead     int64
 	unpaid       int64 // the cost of the misses since the last decision about a download
+	firstPass    int64 // the bytes of the long misses that are left out of saved; see Cache.notePass
+	lastLongMiss int64
 	// loopedAt is Cache.bytesRead when the object lost a copy that had not paid its price, or was refused another.
 	// Both are signs of a loop. It is zero if there is no such sign.
 	loopedAt int64
@@ -113,13 +118,27 @@ type Miss struct {
 	Missing int64 // what the object's temporary file lacks
 }
 
+// notePass records the time of a long miss, and reports whether the miss may belong to a single scan or compaction,
+// because the long misses before it do not add up to the object. Without a RequestCost, the price alone keeps one pass
+// from starting a download.
+func (c *Cache) notePass(e *entry, miss Miss) (isFirstPass bool) {
+	if c.RequestCost == 0 || miss.Length < min(c.RequestCost/longReadDivisor, miss.Size/2) {
+		return false
+	}
+	if c.now()-e.lastLongMiss >= int64(c.Memory) { // or the scans of two nights would look like a loop
+		e.firstPass, e.unpaid = 0, max(0, e.unpaid-e.firstPass)
+	}
+	e.lastLongMiss = c.now()
+	return e.firstPass < miss.Size
+}
+
 // AdmitsBytes reports whether the bytes of a miss may begin a temporary file, and makes room for the object if so.
 // mayReadAll says that the read looks like a part of a read of the whole object.
 func (c *Cache) AdmitsBytes(miss Miss, mayReadAll bool) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	e, price := c.entry(miss.Path), c.price(miss.Size, 0)
-	if mayReadAll {
+	if mayReadAll && c.RequestCost == 0 {
 		price = c.price(0, 0)
 	}
 	switch {
@@ -127,7 +146,7 @@ func (c *Cache) AdmitsBytes(miss Miss, mayReadAll bool) bool {
 		return false
 	case e.isKept, e.need == Exempt, c.used.total+miss.Size <= c.capacity, miss.Size > c.Limit:
 		return true // Admit refuses an object above the limit, and notes its size
-	case e.unpaid+miss.Length < price:
+	case c.notePass(e, miss), e.unpaid+miss.Length < price:
 		return false
 	case miss.Length == miss.Size && !c.isInLoop(e):
 		e.shorten(c.now(), int64(c.Memory)) // without Memory, the object is new
@@ -147,7 +166,14 @@ func (c *Cache) Missed(miss Miss, isDue bool) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	e := c.entry(miss.Path)
-	e.unpaid += miss.Length + c.RequestCost
+	cost := miss.Length + c.RequestCost
+	if c.notePass(e, miss) {
+		e.firstPass, e.saved = e.firstPass+miss.Length, max(0, e.saved-cost)
+		if miss.Length >= c.RequestCost/longReadDivisor {
+			cost = miss.Length // with its requests, one pass would pay the whole price
+		}
+	}
+	e.unpaid += cost
 	isRoomScarce := c.hasEvicted || c.used.total+miss.Missing > c.capacity // a temporary file may have evicted already
 	switch {
 	case !isDue, e.isKept, e.need == Exempt:

@@ -14,8 +14,9 @@ const (
 // A trace is what clients ask of a mirror, in order.
 type trace struct {
 	limit     int64
-	isSlateDB bool // the objects are SSTs under the policy slatedb; otherwise the policy is lru
-	staysOpen bool // clients keep polling the manifests of the databases that they have used
+	isSlateDB bool  // the objects are SSTs under the policy slatedb; otherwise the policy is lru
+	staysOpen bool  // clients keep polling the manifests of the databases that they have used
+	sst, file int64 // the usual size of an object under each policy
 	objects   []object
 	steps     []step
 
@@ -37,6 +38,7 @@ const (
 	readRange
 	write
 	commit // a database gets a new manifest
+	begin  // the requests before this step do not count
 )
 
 type step struct {
@@ -44,6 +46,7 @@ type step struct {
 	verb         verb
 	object       int
 	from, length int64
+	overlaps     bool  // the next step begins before this read ends
 	database     int   // of a commit
 	live         []int // of a commit
 }
@@ -78,11 +81,15 @@ func (t *trace) write(objects ...int) {
 }
 
 // inRanges reads each object from its start to its end.
-func (t *trace) inRanges(length int64, objects ...int) {
+func (t *trace) inRanges(length int64, objects ...int) { t.inParallelRanges(1, length, objects...) }
+
+// inParallelRanges is inRanges with several reads open at a time.
+func (t *trace) inParallelRanges(reads, length int64, objects ...int) {
 	for _, number := range objects {
 		size := t.objects[number].size
 		for from := int64(0); from < size; from += length {
-			t.add(step{verb: readRange, object: number, from: from, length: min(length, size-from)})
+			overlaps := from+length < size && from/length%reads < reads-1
+			t.add(step{verb: readRange, object: number, from: from, length: min(length, size-from), overlaps: overlaps})
 		}
 	}
 }
@@ -145,21 +152,32 @@ func (t *trace) compact(database int) {
 
 // flush adds an SST to a database, and merges its SSTs into one once they are five.
 func (t *trace) flush(database int) {
-	live := slices.Concat(t.live[database], t.newObjects(database, 1, sst))
+	live := slices.Concat(t.live[database], t.newObjects(database, 1, t.sst))
 	t.write(live[len(live)-1])
 	t.commit(database, live)
 	if len(live) == 5 {
-		merged := t.newObjects(database, 1, sst)
+		merged := t.newObjects(database, 1, t.sst)
 		t.inRanges(2*mib, live...)
 		t.write(merged...)
 		t.commit(database, merged)
 	}
 }
 
+// size returns the bytes of all objects.
+func (t *trace) size() (bytes int64) {
+	for _, o := range t.objects {
+		bytes += o.size
+	}
+	return bytes
+}
+
 // direct returns what the trace asks of a bucket without a mirror.
 func (t *trace) direct() (asked traffic) {
 	for _, s := range t.steps {
-		if s.verb == readWhole || s.verb == readRange {
+		switch s.verb {
+		case begin:
+			asked = traffic{}
+		case readWhole, readRange:
 			asked.requests++
 			asked.bytes += s.length
 		}
