@@ -32,21 +32,19 @@ func temporary() (path string, remove func()) {
 func Example() {
 	path, remove := temporary()
 	defer remove()
-	db, err := stardust.Open(path, &stardust.Options{
-		Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}},
-	})
+	db, tree, err := stardust.OpenTree(path, nil)
 	if err != nil {
 		log.Fatal(err)
 	}
 	defer db.Close()
 
-	record, err := db.Tree().Put("notes/hello.txt", strings.NewReader("Hello, objects"), &stardust.PutOptions{Parents: true})
+	record, err := tree.Put("notes/hello.txt", strings.NewReader("Hello, objects"), &stardust.PutOptions{Parents: true})
 	if err != nil {
 		log.Fatal(err)
 	}
 	fmt.Println(record.Name, record.Size, "bytes, revision", record.Revision)
 
-	reader, err := db.Tree().Open(record.Digest)
+	reader, err := tree.OpenFile("notes/hello.txt")
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -133,6 +131,52 @@ func ExampleTree_FS() {
 	text, err := fs.ReadFile(db.Tree().FS(), "note")
 	fmt.Println(string(text), err)
 	// Output: read through io/fs <nil>
+}
+
+// The twelve operations address content by its digest and files by their number. This example uploads content,
+// creates a file that refers to it, and finds that file again.
+func ExampleObjects() {
+	path, remove := temporary()
+	defer remove()
+	db, err := stardust.Open(path, &stardust.Options{Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer db.Close()
+	objects := db.Objects()
+
+	upload, err := objects.Upload()
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer upload.Close()
+	if _, err := io.WriteString(upload, "Hello"); err != nil {
+		log.Fatal(err)
+	}
+	result, err := upload.Finish()
+	if err != nil {
+		log.Fatal(err)
+	}
+	var published stardust.Published
+	if err := result.Decode(&published); err != nil {
+		log.Fatal(err)
+	}
+
+	nodes, err := stardust.Parse(fmt.Appendf(nil, `[{name hello.txt digest {#sha256 %q}}]`, published.Digest), stardust.DUST)
+	if err != nil {
+		log.Fatal(err)
+	}
+	if _, err := objects.Create(nodes); err != nil {
+		log.Fatal(err)
+	}
+
+	found, err := objects.Lookup(0, "hello.txt") // entity 0 is the root directory
+	if err != nil {
+		log.Fatal(err)
+	}
+	var record stardust.Record
+	fmt.Println(found.Decode(&record), record.Entity, record.Name, record.Size)
+	// Output: <nil> 1 hello.txt 5
 }
 
 func ExampleDB_Call() {
