@@ -61,8 +61,8 @@ type Merged struct {
 }
 
 // Merge does to the directory target what was done to the branch source since its last merge, or else since its
-// beginning. It compares whole files and single attributes, by the rules in docs/history.md. No content is read or
-// stored, and the time grows with the changes, not with the directories.
+// beginning. It compares whole files and single attributes, by the rules in docs/reference/history.md. No content is
+// read or stored, and the time grows with the changes, not with the directories.
 //
 // The merge is one commit, which also moves the branch's tag. It makes none if the source has not changed.
 //

@@ -973,7 +973,7 @@ stardust_result stardust_batch_branch(stardust_batch batch, const char *from, co
 
 /*
  * Does to the directory into what was done to the branch from since its last merge, in one
- * commit or none. docs/history.md has the rules. options is DUST or JSON:
+ * commit or none. docs/branches.md has the rules. options is DUST or JSON:
  *
  *   at       the revision of from to merge; the default is the latest
  *   skip     an array of relative paths at and beneath which into stays as it is
