@@ -178,3 +178,21 @@ func (treeInside) For(v Tree) treeInside { return treeInside{v} }
 
 // PinLocal is [Tree.Pin] for a caller that has caught up with the bucket already.
 func (i treeInside) PinLocal() (_ Tree, unpin func(), _ error) { return i.v.withoutCatchUp().Pin() }
+
+// DatedChildren is [Tree.DescribedChildren] with the modification times of [tree.ContentTimes.Of]. If times is nil, they
+// are the stored ones.
+func (i treeInside) DatedChildren(times *tree.ContentTimes, parent int64) iter.Seq2[Described, error] {
+	return i.v.describedChildren(parent, times)
+}
+
+// DatedAttributes returns the metadata of one node, as DatedChildren does.
+func (i treeInside) DatedAttributes(times *tree.ContentTimes, entity int64) (file FileAttributes, _ error) {
+	err := i.v.read(func(v *catalog.View) error {
+		n, exists, err := v.Node(entity)
+		if err == nil && exists {
+			file, err = describeNode(v, &n, times)
+		}
+		return err
+	})
+	return file, withOp(opAttributes, err)
+}

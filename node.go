@@ -109,17 +109,31 @@ type Described struct {
 // DescribedChildren is like [Tree.Children], but also yields each child's file metadata. That costs less than a
 // separate call for each child.
 func (v Tree) DescribedChildren(parent int64) iter.Seq2[Described, error] {
+	return v.describedChildren(parent, nil)
+}
+
+// describeNode returns a node's stored metadata. If times is not nil, the modification time is that of [tree.ContentTimes.Of].
+func describeNode(view *catalog.View, n *catalog.Node, times *tree.ContentTimes) (FileAttributes, error) {
+	stored, err := tree.StoredFile(view, n.Entity)
+	if err == nil && times != nil {
+		stored.MTime, _ = times.Of(view, n, stored.MTime) // a damaged history need not hide the node
+	}
+	stored.Xattrs = nil // extended attributes may be large
+	return newFileAttributes(&stored), err
+}
+
+// describedChildren is [Tree.DescribedChildren] with the metadata of describeNode.
+func (v Tree) describedChildren(parent int64, times *tree.ContentTimes) iter.Seq2[Described, error] {
 	return func(yield func(Described, error) bool) {
 		var files []FileAttributes
 		describe := func(view *catalog.View, page []catalog.Node) error {
 			files = files[:0]
 			for i := range page {
-				stored, err := tree.StoredFile(view, page[i].Entity)
+				file, err := describeNode(view, &page[i], times)
 				if err != nil {
 					return err
 				}
-				stored.Xattrs = nil // extended attributes may be large
-				files = append(files, newFileAttributes(&stored))
+				files = append(files, file)
 			}
 			return nil
 		}

@@ -27,8 +27,8 @@ type CopyOptions struct {
 	// Exact, with Merge, removes the nodes and attributes that the source lacks, and nodes that it has as another kind.
 	// It applies to a copy that goes to the path of its source.
 	Exact bool
-	// Revision is the source's revision, or zero. If it is set, an exact copy of a complete state ends the warning
-	// about unfinished runs at that path.
+	// Revision is the source's revision, or zero. If it is set, the log shows a copy with Merge as a restore, and an exact
+	// copy of a complete state ends the warning about unfinished runs at that path.
 	Revision int64
 	// AddedAttributes says what becomes of a program's attributes that an existing node has and its source lacks.
 	AddedAttributes AddedAttributes
@@ -56,7 +56,7 @@ func Restore(ctx context.Context, db *stardust.DB, revision int64, from, to stri
 	if err != nil {
 		return new(CopyReport), err
 	}
-	return Copy(ctx, db, then.Tree(), from, to, &CopyOptions{Merge: true, Parents: true})
+	return Copy(ctx, db, then.Tree(), from, to, &CopyOptions{Merge: true, Parents: true, Revision: revision})
 }
 
 // Copy copies a file or directory of a tree of the database, such as a snapshot's, to a path
@@ -176,7 +176,7 @@ func runCopies(ctx context.Context, db *stardust.DB, now stardust.Tree, jobs []c
 	c.mayOverlap = options.Merge && len(jobs) > 1
 	c.lastAttributes = func(r *stardust.Record) (attributes.Set, error) { return lastAttributes(ctx, db, now, r.Entity) }
 	command := commandCopy
-	if options.Merge && slices.ContainsFunc(jobs, func(job copyJob) bool { return job.isAtSourcePath }) {
+	if options.Merge && (options.Revision != 0 || slices.ContainsFunc(jobs, func(job copyJob) bool { return job.isAtSourcePath })) {
 		command = commandRestore
 	}
 	err := withEditor(ctx, db, stardust.RunOptions{Command: command}, command == commandRestore, func(e *editor) error {

@@ -6,7 +6,9 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/stardustdb/stardust"
@@ -36,6 +38,9 @@ const (
 // such as "rm -r". It is safe for concurrent use.
 type burstTracker struct {
 	now func() time.Time
+	// A burst's id is idPrefix, which is random and stands for this mount, followed by a count.
+	idPrefix string
+	lastID   atomic.Int64
 
 	mu        sync.Mutex
 	byThread  *recent.Map[uint32, knownThread]
@@ -63,20 +68,21 @@ type program struct {
 
 func newBurstTracker(now func() time.Time) *burstTracker {
 	return &burstTracker{
-		now: now, lockFiles: make(map[saves.Slot]process),
+		now: now, idPrefix: rand.Text()[:12], lockFiles: make(map[saves.Slot]process),
 		byThread: recent.NewMap[uint32, knownThread](programMemory, now), byProcess: recent.NewMap[process, *program](programMemory, now),
 	}
 }
 
-func newBurstID() string { return rand.Text()[:12] }
+func (b *burstTracker) newID() string { return b.idPrefix + strconv.FormatInt(b.lastID.Add(1), 36) }
 
-func (p *program) beginBurst() { p.burstID, p.first = newBurstID(), 0 }
+func (b *burstTracker) beginBurst(p *program) { p.burstID, p.first = b.newID(), 0 }
 
 // noteActive notes that the program is working. If the program had paused, it begins a new burst of
 // commits.
-func (p *program) noteActive(now time.Time) {
+func (b *burstTracker) noteActive(p *program) {
+	now := b.now()
 	if p.running == 0 && now.Sub(p.lastActive) >= burstPause {
-		p.beginBurst()
+		b.beginBurst(p)
 	}
 	p.lastActive = now
 }
@@ -88,7 +94,7 @@ func (b *burstTracker) noteWrite(thread uint32) {
 	defer b.mu.Unlock()
 	known := b.byThread.Get(thread)
 	if known.program != nil {
-		known.program.noteActive(b.now())
+		b.noteActive(known.program)
 	}
 }
 
@@ -120,9 +126,9 @@ func (v *view) beginChange(thread uint32, slot saves.Slot) *programChange {
 	s.rememberProgram()
 	if !isGone && stat.childFaults != p.childFaults {
 		p.childFaults = stat.childFaults
-		p.beginBurst()
+		b.beginBurst(p)
 	}
-	p.noteActive(b.now())
+	b.noteActive(p)
 	p.running++
 	s.isBookkeeping = s.ownsLockFile(slot)
 	return s
@@ -178,7 +184,7 @@ func (s *programChange) willChange(old *stardust.Record, replacesContent bool) {
 	defer b.mu.Unlock()
 	s.isBookkeeping = s.ownsLockFile(saves.SlotOf(old))
 	if replacesContent && old.Size > 0 && p.first != 0 && old.Revision >= p.first && !s.isBookkeeping {
-		p.beginBurst()
+		b.beginBurst(p)
 	}
 }
 

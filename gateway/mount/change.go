@@ -422,5 +422,5 @@ func (d *directory) Setattr(ctx context.Context, _ fs.FileHandle, in *fuse.SetAt
 		}
 	}
 	d.view.cache.willShowDirectory(d.entity, d.EmbeddedInode())
-	return d.view.getattr(d.entity, out)
+	return d.view.getattr(d.entity, d.entity, out)
 }

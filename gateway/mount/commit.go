@@ -93,7 +93,7 @@ func (f *file) commitLocked(request context.Context) error {
 	if f.written {
 		f.setBaseContent(base)
 	}
-	f.noteCommitted(digest)
+	f.noteCommitted(s, digest)
 	return err
 }
 
@@ -139,13 +139,14 @@ func (f *file) commitWithContent(request context.Context, s *programChange) erro
 	if err == nil { // otherwise the draft goes on serving the content, which is committed in any case
 		f.setBaseContent(base)
 	}
-	f.noteCommitted(&made.Digest)
+	f.noteCommitted(s, &made.Digest)
 	return nil
 }
 
 // noteCommitted notes that the file has no pending changes. digest is nil if its content was not among them. The caller
 // holds mu.
-func (f *file) noteCommitted(digest *stardust.Digest) {
+func (f *file) noteCommitted(s *programChange, digest *stardust.Digest) {
+	f.keepChangeTime(s)
 	f.pending, f.written, f.edited, f.emptied, f.dirtyChecks = change{}, false, false, false, 0
 	f.refreshRevision()
 	if digest != nil {
@@ -382,7 +383,7 @@ const defaultWriteBack = 20 * time.Second
 // checksPerWriteBack is how often open files are checked for uncommitted writes within Options.WriteBack.
 const checksPerWriteBack = 4
 
-// writeBack commits the files that have had uncommitted writes for a while, until ctx ends.
+// writeBack commits the files that have had uncommitted writes for a while, until ctx ends. It also runs the sweeps.
 func (s *mountState) writeBack(ctx context.Context, after time.Duration) {
 	tick := time.NewTicker(max(after/checksPerWriteBack, time.Millisecond))
 	defer tick.Stop()
@@ -397,6 +398,7 @@ func (s *mountState) writeBack(ctx context.Context, after time.Duration) {
 				f.commitInBackground()
 			}
 		}
+		s.sweep(ctx)
 	}
 }
 

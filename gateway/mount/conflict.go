@@ -85,7 +85,7 @@ func (f *file) detach() {
 	v.detached[f], f.identity.stale = true, true
 	if entity := f.identity.entity.Load(); entity != 0 {
 		v.lastMade--
-		next := &identity{number: v.lastMade, lasting: true}
+		next := &identity{number: v.lastMade}
 		next.entity.Store(entity)
 		v.made[entity] = next
 	}
@@ -127,6 +127,7 @@ func (f *file) commitExisting(s *programChange, digest *stardust.Digest) error {
 		case digest != nil && !f.emptied && record.Digest != f.meta.digest && record.Digest != *digest:
 			commitElsewhere = func() error { return f.commitConflictCopy(digest, record.Parent, record.Name) }
 		default:
+			f.followVersion(&record)
 			s.willChange(&record, digest != nil && !f.hasCommitted)
 			err = f.patchAt(s.burstContext(ctx), now, &record, digest)
 		}

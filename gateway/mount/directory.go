@@ -14,6 +14,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/internal/fusemount"
 	"github.com/stardustdb/stardust/internal/base/localname"
+	"github.com/stardustdb/stardust/internal/inside"
 )
 
 // directory is the FUSE node of a directory.
@@ -79,7 +80,7 @@ func (d *directory) allowCaching(epoch int64, record *stardust.Record, out *fuse
 // Getattr implements fs.NodeGetattrer.
 func (d *directory) Getattr(_ context.Context, _ fs.FileHandle, out *fuse.AttrOut) syscall.Errno {
 	d.view.cache.willShowDirectory(d.entity, d.EmbeddedInode())
-	errno := d.view.getattr(d.entity, out)
+	errno := d.view.getattr(d.entity, d.entity, out)
 	if errno == syscall.ENOENT {
 		// The directory was removed, but a program has it open or as its working directory.
 		d.view.fillAttr(d.entity, &meta{directory: true, removed: true, mode: 0o755, mtime: d.view.now()}, &out.Attr)
@@ -184,7 +185,7 @@ func (l *listing) begin() {
 		l.made[name] = true
 		l.waiting = append(l.waiting, f)
 	}
-	l.next, l.stop = iter.Pull2(l.view.tree.DescribedChildren(l.directory.entity))
+	l.next, l.stop = iter.Pull2(inside.Of(l.view.tree).DatedChildren(l.view.contentTimes, l.directory.entity))
 }
 
 // maxEntriesWithAttributes is how many entries of a listing come with their attributes. Each takes a

@@ -15,7 +15,6 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/internal/fusemount"
-	"github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/internal/storage/rewrite"
 )
@@ -46,6 +45,8 @@ type file struct {
 	turn interruptibleLock
 	// frozen is a copy of meta that can be read while a commit holds mu.
 	frozen atomic.Pointer[meta]
+	// isChangeShown says that the file's metadata has been asked for since its last change.
+	isChangeShown atomic.Bool
 
 	mu      sync.RWMutex // readers hold it shared
 	meta    meta         // includes uncommitted changes
@@ -164,20 +165,42 @@ func (f *file) displayName() string {
 	return fmt.Sprintf("%q in directory %d", f.name, f.parent)
 }
 
+// stat returns the file's metadata, with its uncommitted changes.
 func (f *file) stat() meta {
+	defer f.isChangeShown.Store(true) // in case a write clears the flag meanwhile
+	var record stardust.Record
+	if entity := f.identity.entity.Load(); entity != 0 && f.view.live && f.frozen.Load() == nil {
+		record, _ = f.view.tree.Get(entity) // a removed file keeps what it had
+	}
+	f.isChangeShown.Store(true) // before a running commit can end
 	if m := f.frozen.Load(); m != nil {
 		return *m
 	}
 	f.mu.RLock()
-	m, described := f.meta, f.described
+	m, isCurrent := f.meta, f.described && !f.isBehind(&record)
 	f.mu.RUnlock()
-	if described {
+	if isCurrent {
 		return m
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	f.followVersion(&record)
 	f.loadAttributes()
 	return f.meta
+}
+
+// isBehind reports whether a record is a later version of the file with the same content. The caller holds mu.
+func (f *file) isBehind(record *stardust.Record) bool {
+	return record.Revision > f.meta.revision && record.Digest == f.meta.digest
+}
+
+// followVersion takes over the mode and times of a later version with the same content, such as another writer's chmod
+// makes. The caller holds mu.
+func (f *file) followVersion(record *stardust.Record) {
+	if f.isBehind(record) {
+		f.meta.revision, f.described = record.Revision, false
+		f.loadAttributes()
+	}
 }
 
 // loadAttributes loads the file's stored mode and time. That is put off until needed, since most readers never ask. The
@@ -186,17 +209,18 @@ func (f *file) loadAttributes() {
 	if f.described {
 		return
 	}
-	kept, err := f.view.tree.FileAttributes(f.identity.entity.Load())
+	kept, err := f.view.shownAttributes(f.identity.entity.Load())
 	if err != nil {
 		f.view.log.Warn("cannot read file attributes", "file", f.displayName(), "error", err)
 		return
 	}
 	f.described = true
-	if kept.HasMode && f.pending.mode == nil {
-		f.meta.mode = attributes.ModeBits(kept.Mode)
+	committed := f.view.metaFromAttributes(&stardust.Record{Revision: f.meta.revision}, &kept)
+	if f.pending.mode == nil {
+		f.meta.mode = committed.mode
 	}
 	if f.pending.mtime == nil {
-		f.meta.mtime = f.view.modTime(&kept, f.meta.revision)
+		f.meta.mtime = committed.mtime
 	}
 }
 
@@ -284,6 +308,7 @@ func (f *file) willChange() {
 	f.loadAttributes()
 	f.failed, f.interrupted = nil, false
 	f.meta.changed = f.view.now()
+	f.isChangeShown.Store(false)
 }
 
 // noteRenamed updates the change time of an open file after a rename.

@@ -16,6 +16,7 @@ type symlinkNode struct {
 	fs.Inode
 	view   *view
 	entity int64
+	number int64 // see [identity]; another writer can turn a file of this mount into a link
 }
 
 var (
@@ -47,7 +48,7 @@ func (l *symlinkNode) Readlink(context.Context) ([]byte, syscall.Errno) {
 
 // Getattr implements fs.NodeGetattrer.
 func (l *symlinkNode) Getattr(_ context.Context, _ fs.FileHandle, out *fuse.AttrOut) syscall.Errno {
-	return staleIfGone(l.view.getattr(l.entity, out))
+	return staleIfGone(l.view.getattr(l.entity, l.number, out))
 }
 
 // staleIfGone has the kernel look a link's name up again if the link is gone, since another may have replaced it.
@@ -64,9 +65,13 @@ func (l *symlinkNode) Setattr(ctx context.Context, _ fs.FileHandle, in *fuse.Set
 		return errno
 	}
 	if t, ok := requestedModTime(in); ok {
-		if err := l.view.commitChange(ctx, l.entity, &change{mtime: &t}); err != nil {
+		_, err := l.view.prepareToSetTime(ctx, l.entity, t)
+		if err == nil {
+			err = l.view.commitChange(ctx, l.entity, &change{mtime: &t})
+		}
+		if err != nil {
 			return errnoOf(err)
 		}
 	}
-	return l.view.getattr(l.entity, out)
+	return l.view.getattr(l.entity, l.number, out)
 }

@@ -73,7 +73,7 @@ func New(db *stardust.DB, dir string, options *Options) (*Mount, error) {
 		return nil, err
 	}
 	s := newMountState(db, info.Path, options)
-	top := &view{mountState: s, tree: db.Tree().WithContext(s.cache.markOwnWrite(context.Background())), live: true, writable: !options.ReadOnly}
+	top := s.liveView(s.cache.markOwnWrite(context.Background()), !options.ReadOnly)
 	if options.Snapshot != nil {
 		top = s.snapshotView(options.Snapshot)
 		top.revision = 0 // a mounted snapshot uses the same inode numbers as the latest state
@@ -187,16 +187,19 @@ type mountState struct {
 	files          map[int64]*file // the open or uncommitted files of the latest state, by entity and by number
 	detached       map[*file]bool  // open files whose names now lead to other versions
 	pendingFiles   pendingFiles
-	made           map[int64]*identity // the files that this mount created and the kernel still knows, by entity
-	lastMade       int64               // the number of the last file that this mount created; negative
-	directoryTimes map[int64]time.Time // when programs on this mount changed the entries of directories, by entity
+	made           map[int64]*identity    // the files that this mount has created or numbered again, by entity
+	lastMade       int64                  // the number of the last file that this mount created; negative
+	lateCommits    map[int64]lateCommit   // by revision
+	sweptTo        int                    // the entries of made and lateCommits after the last sweep
+	directoryTimes map[int64]ownEntryTime // by entity
 }
 
 func newMountState(db *stardust.DB, path string, options *Options) *mountState {
 	s := &mountState{
 		db: db, path: path, drafts: options.Drafts, log: options.Log, now: options.Now,
 		uid: uint32(os.Getuid()), gid: uint32(os.Getgid()), files: make(map[int64]*file),
-		detached: make(map[*file]bool), pendingFiles: make(pendingFiles), made: make(map[int64]*identity), directoryTimes: make(map[int64]time.Time),
+		detached: make(map[*file]bool), pendingFiles: make(pendingFiles), made: make(map[int64]*identity),
+		lateCommits: make(map[int64]lateCommit), directoryTimes: make(map[int64]ownEntryTime),
 	}
 	if s.now == nil {
 		s.now = time.Now //nolint:forbidigo // the default clock
@@ -209,6 +212,7 @@ func newMountState(db *stardust.DB, path string, options *Options) *mountState {
 		s.log = slog.New(slog.DiscardHandler)
 	}
 	s.bursts, s.saves = newBurstTracker(s.now), saves.NewTracker(db, inside.Of(db).Now)
+	s.entryTimes.OwnBursts = s.bursts.idPrefix
 	s.removals = recent.NewMap[removalKey, int64](burstPause, s.now)
 	s.cache = newNameCache(db, s.log)
 	return s

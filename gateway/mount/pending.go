@@ -111,6 +111,7 @@ func (f *file) createNode(s *programChange, node stardust.NewNode) (_ stardust.R
 	if err != nil {
 		return stardust.Record{}, err
 	}
+	f.view.entryTime(f.parent) // follows the log past this commit, before a forget or a large import can prevent that
 	if node.Attributes != nil {
 		f.view.saves.NoteHeir(&made[0])
 	}
@@ -144,6 +145,7 @@ func (f *file) commitAtLeastName(request context.Context) error {
 	defer s.end()
 	if err = f.commitNew(s, empty); err == nil || errors.Is(err, errConflict) {
 		f.recordPath()
+		f.keepChangeTime(s)
 		f.meta.digest = *empty
 		f.identity.content.Store(empty)
 	}

@@ -34,16 +34,15 @@ func newHandle(f *file, node *fs.Inode, flags uint32) *fileHandle {
 }
 
 var (
-	_ fs.NodeOpener      = (*regularFile)(nil)
-	_ fs.NodeReader      = (*regularFile)(nil)
-	_ fs.NodeWriter      = (*regularFile)(nil)
-	_ fs.NodeFlusher     = (*regularFile)(nil)
-	_ fs.NodeFsyncer     = (*regularFile)(nil)
-	_ fs.NodeReleaser    = (*regularFile)(nil)
-	_ fs.NodeGetattrer   = (*regularFile)(nil)
-	_ fs.NodeSetattrer   = (*regularFile)(nil)
-	_ fs.NodeStatfser    = (*regularFile)(nil)
-	_ fs.NodeOnForgetter = (*regularFile)(nil)
+	_ fs.NodeOpener    = (*regularFile)(nil)
+	_ fs.NodeReader    = (*regularFile)(nil)
+	_ fs.NodeWriter    = (*regularFile)(nil)
+	_ fs.NodeFlusher   = (*regularFile)(nil)
+	_ fs.NodeFsyncer   = (*regularFile)(nil)
+	_ fs.NodeReleaser  = (*regularFile)(nil)
+	_ fs.NodeGetattrer = (*regularFile)(nil)
+	_ fs.NodeSetattrer = (*regularFile)(nil)
+	_ fs.NodeStatfser  = (*regularFile)(nil)
 )
 
 // Open implements fs.NodeOpener.
@@ -138,9 +137,6 @@ func threadOf(ctx context.Context) uint32 {
 	return 0
 }
 
-// OnForget implements fs.NodeOnForgetter.
-func (r *regularFile) OnForget() { r.view.forgetIdentity(r.identity) }
-
 // Fsync implements fs.NodeFsyncer.
 func (r *regularFile) Fsync(ctx context.Context, h fs.FileHandle, _ uint32) syscall.Errno {
 	f := h.(*fileHandle).file
@@ -204,6 +200,9 @@ func (r *regularFile) Setattr(ctx context.Context, h fs.FileHandle, in *fuse.Set
 		f.setMode(mode & 0o7777)
 	}
 	if t, ok := requestedModTime(in); ok {
+		if _, err := r.view.prepareToSetTime(ctx, r.identity.entity.Load(), t); err != nil {
+			return errnoOf(err)
+		}
 		f.setTime(t)
 	}
 	if h == nil && !f.awaitsClose() {
@@ -222,12 +221,13 @@ func (r *regularFile) Statfs(_ context.Context, out *fuse.StatfsOut) syscall.Err
 	return r.view.statfs(out)
 }
 
-func (v *view) getattr(entity int64, out *fuse.AttrOut) syscall.Errno {
+// getattr fills in the attributes of a directory or link, which the kernel knows by a number.
+func (v *view) getattr(entity, number int64, out *fuse.AttrOut) syscall.Errno {
 	m, err := v.stat(entity)
 	if err != nil {
 		return errnoOf(err)
 	}
-	v.fillAttr(entity, &m, &out.Attr)
+	v.fillAttr(number, &m, &out.Attr)
 	return 0
 }
 

@@ -3,11 +3,9 @@
 package mount
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
-	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -16,6 +14,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/attributes"
+	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/history/saves"
 )
 
@@ -29,6 +28,13 @@ type view struct {
 	// generation is the last purge before a view beneath .stardust was made. After another purge the kernel gets new
 	// nodes, and so drops all that it has cached of the revision.
 	generation int64
+	// contentTimes is nil unless the view is live: the past shows its stored times.
+	contentTimes *tree.ContentTimes
+}
+
+// liveView returns the view of the latest state, whose writes use ctx.
+func (s *mountState) liveView(ctx context.Context, writable bool) *view {
+	return &view{mountState: s, tree: s.db.Tree().WithContext(ctx), live: true, writable: writable, contentTimes: new(tree.ContentTimes)}
 }
 
 // snapshotView returns the view of a snapshot.
@@ -58,9 +64,9 @@ type meta struct {
 	removed   bool
 }
 
-// metaOf returns a node's stored metadata.
+// metaOf returns the metadata of a node as it is committed.
 func (v *view) metaOf(record *stardust.Record) (meta, error) {
-	kept, err := v.tree.FileAttributes(record.Entity)
+	kept, err := v.shownAttributes(record.Entity)
 	return v.metaFromAttributes(record, &kept), err
 }
 
@@ -78,22 +84,6 @@ func (v *view) metaFromAttributes(record *stardust.Record, kept *stardust.FileAt
 		v.applyEntriesModTime(record.Entity, &m)
 	}
 	return m
-}
-
-// modTime returns a node's modification time.
-func (v *view) modTime(kept *stardust.FileAttributes, revision int64) time.Time {
-	at, _ := v.times.Modified(v.db, kept, revision) // a damaged log need not hide the node
-	return cmp.Or(at, v.started)
-}
-
-// changeTime returns when anything of a node last changed, which no program can set back. If
-// that is not known, it is recent, so that backups take the node.
-func (v *view) changeTime(m *meta) time.Time {
-	committed, _ := v.times.Of(v.db, m.revision) // a damaged log need not hide the node
-	if m.changed.After(committed) {
-		return m.changed
-	}
-	return cmp.Or(committed, v.started)
 }
 
 // fileAttributes returns the attributes to store for a node.
@@ -216,7 +206,7 @@ func (v *view) kernelNode(ctx context.Context, parent *fusefs.Inode, who *identi
 	case m.directory:
 		ops = &directory{view: v, entity: who.number}
 	case m.symlink:
-		ops = &symlinkNode{view: v, entity: who.number}
+		ops = &symlinkNode{view: v, entity: who.entity.Load(), number: who.number}
 	default:
 		who.content.CompareAndSwap(nil, new(m.digest))
 		ops = &regularFile{view: v, identity: who}
@@ -265,68 +255,4 @@ func (c *change) patch() (*stardust.Document, error) {
 		return nil, err
 	}
 	return stardust.Parse(encoded, stardust.JSON)
-}
-
-// identity is how the kernel and the database know a file. A file that a program makes
-// is in the database only once it is committed, and keeps the number that it had
-// before: programs would take a new number to mean a different file.
-type identity struct {
-	// number is the entity, or less than zero for a file that this mount made or numbered again.
-	number int64
-	// creator is the program that has created the file on this mount, if any.
-	creator process
-	// entity is zero until the file is in the database.
-	entity atomic.Int64
-	// content is the digest of the last version whose size the kernel is known to have.
-	content atomic.Pointer[stardust.Digest]
-	// unlinked says that a program has asked this mount to remove or replace the file.
-	unlinked atomic.Bool
-	// stale says that another node has taken the file's place. mountState.mu guards it.
-	stale bool
-	// lasting says that a stale node has the entity's own number, so this identity must be kept after the kernel
-	// forgets it.
-	lasting bool
-}
-
-func newIdentity(entity int64) *identity {
-	i := &identity{number: entity}
-	i.entity.Store(entity)
-	return i
-}
-
-// identityOf returns the identity by which the kernel and the database know an entity's file.
-func (v *view) identityOf(entity int64) *identity {
-	if v.live {
-		v.mu.Lock()
-		defer v.mu.Unlock()
-		if who := v.made[entity]; who != nil {
-			return who
-		}
-	}
-	return newIdentity(entity)
-}
-
-// kernelNumberOf returns the number that the kernel knows an entity by.
-func (v *view) kernelNumberOf(entity int64) int64 {
-	if !v.live {
-		return entity
-	}
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if who := v.made[entity]; who != nil {
-		return who.number
-	}
-	return entity
-}
-
-// forgetIdentity notes that the kernel no longer knows a file.
-func (v *view) forgetIdentity(who *identity) {
-	if who.number >= 0 || who.lasting {
-		return
-	}
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if entity := who.entity.Load(); v.made[entity] == who {
-		delete(v.made, entity)
-	}
 }

@@ -17,6 +17,16 @@ type Burst struct {
 	IsBookkeeping bool `json:"bookkeeping,omitempty"`
 }
 
+// burstOf returns what a commit says about its burst, or the zero value.
+func burstOf(t *catalog.Transaction) (burst Burst) {
+	for _, f := range t.Facts {
+		if f.Entity == catalog.Root && f.Attribute == catalog.AttributeBurst {
+			_ = json.Unmarshal(f.Value.Bytes, &burst) // a value of another form names no burst
+		}
+	}
+	return burst
+}
+
 // EachBurstCommit calls fn with the revision of each commit of a burst that the history has.
 func EachBurstCommit(v *catalog.View, fn func(burstID string, revision int64)) error {
 	var burst Burst

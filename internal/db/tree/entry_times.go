@@ -3,6 +3,7 @@ package tree
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -30,6 +31,10 @@ type EntryTime struct {
 // EntryTimes finds the EntryTime of the directories of one database. The zero value is ready, and is safe for concurrent
 // use.
 type EntryTimes struct {
+	// OwnBursts, if not empty, begins the ids of the bursts whose changes the caller times itself. Their commits do not
+	// count where the log can be followed. Set it before the first call.
+	OwnBursts string
+
 	mu       sync.Mutex
 	followed int64 // the last revision that is accounted for
 	// epoch grows whenever the log could not be followed.
@@ -43,6 +48,7 @@ type EntryTimes struct {
 type knownEntries struct {
 	epoch    int64
 	changed  int64 // the revision of the last change of entries
+	counted  int64 // the last such revision that is not known to be of the caller's own bursts
 	children int64
 	// result holds for the change resultChanged and the directory's version resultVersion.
 	result                       EntryTime
@@ -59,15 +65,15 @@ func (e *EntryTimes) Of(read Reader, directory int64) (found EntryTime, err erro
 		}
 		known, errKnown := e.entriesOf(v, directory)
 		node, _, errNode := v.Node(directory)
-		if err := cmp.Or(errKnown, errNode); err != nil || known.changed == 0 {
+		if err := cmp.Or(errKnown, errNode); err != nil || known.counted == 0 {
 			return err
 		}
-		if known.resultChanged != known.changed || known.resultVersion != node.Revision {
-			result, err := e.describe(v, &node, known.changed)
+		if known.resultChanged != known.counted || known.resultVersion != node.Revision {
+			result, err := e.describe(v, &node, known.counted)
 			if err != nil {
 				return err
 			}
-			known.result, known.resultChanged, known.resultVersion = result, known.changed, node.Revision
+			known.result, known.resultChanged, known.resultVersion = result, known.counted, node.Revision
 		}
 		found = known.result
 		return nil
@@ -106,12 +112,16 @@ func (e *EntryTimes) followCommit(v *catalog.View, t *catalog.Transaction) bool 
 			return false
 		}
 	}
+	isOwn := e.OwnBursts != "" && strings.HasPrefix(burstOf(t).ID, e.OwnBursts)
 	count := func(at, entity, children int64) error {
 		node, exists, err := v.At(at).Node(entity)
 		known := e.known[node.Parent]
 		if exists && known != nil {
 			known.changed = t.ID
 			known.children += children
+			if !isOwn {
+				known.counted = t.ID
+			}
 		}
 		return err
 	}
@@ -148,7 +158,10 @@ func (e *EntryTimes) entriesOf(v *catalog.View, directory int64) (*knownEntries,
 	case changed <= known.changed && children != known.children: // a child has gone without a trace
 		changed = e.followed
 	}
-	known.epoch, known.changed, known.children = e.epoch, max(known.changed, changed), children
+	if changed > known.changed {
+		known.changed, known.counted = changed, changed
+	}
+	known.epoch, known.children = e.epoch, children
 	return known, nil
 }
 

@@ -404,15 +404,36 @@ func (v *View) LastEntryChange(directory int64) (revision, children int64, err e
 	err = v.conn.query(`SELECT name, revision, until, entity FROM version WHERE parent = ?1
 		UNION ALL SELECT name, revision, 0, entity FROM node WHERE parent = ?1 ORDER BY 1, 2`,
 		func(s *sqlite3.Stmt) (bool, error) {
-			continues := s.ColumnInt64(3) == entity && s.ColumnInt64(1) == until && bytes.Equal(s.ColumnRawBlob(0), name)
+			nextName, begins, nextEntity := s.ColumnRawBlob(0), s.ColumnInt64(1), s.ColumnInt64(3)
+			continues := nextEntity == entity && begins == until && bytes.Equal(nextName, name)
 			if !continues {
-				revision = max(revision, until, s.ColumnInt64(1))
+				revision = max(revision, until, begins)
 			}
-			name, until, entity = append(name[:0], s.ColumnRawBlob(0)...), s.ColumnInt64(2), s.ColumnInt64(3)
+			name, until, entity = append(name[:0], nextName...), s.ColumnInt64(2), nextEntity
 			if until == 0 {
 				children++
 			}
 			return true, nil
 		}, directory)
 	return max(revision, until), children, err
+}
+
+// VersionsWithSameContent returns the revisions of a node's version and of the versions before it that have the same
+// content, the newest first. It goes no further back than the revision oldest. hadOther reports whether it has stopped at a
+// version with other content.
+func (v *View) VersionsWithSameContent(n *Node, oldest int64) (revisions []int64, hadOther bool, err error) {
+	revisions = []int64{n.Revision}
+	if n.Entity == n.Revision-1 { // the commit has created the node
+		return revisions, false, nil
+	}
+	err = v.conn.query(`SELECT revision, payload FROM version WHERE entity = ? AND revision < ? ORDER BY revision DESC`,
+		func(s *sqlite3.Stmt) (bool, error) {
+			revision := s.ColumnInt64(0)
+			hadOther = s.ColumnInt64(1) != n.Payload
+			if !hadOther {
+				revisions = append(revisions, revision)
+			}
+			return !hadOther && revision > oldest, nil
+		}, n.Entity, n.Revision)
+	return revisions, hadOther, err
 }
