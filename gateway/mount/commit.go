@@ -150,7 +150,8 @@ func (f *file) noteCommitted(s *programChange, digest *stardust.Digest) {
 	f.pending, f.written, f.edited, f.emptied, f.dirtyChecks = change{}, false, false, false, 0
 	f.refreshRevision()
 	if digest != nil {
-		f.meta.digest, f.hasCommitted = *digest, true
+		f.meta.digest = *digest
+		f.hasCommitted.Store(true)
 		f.identity.content.Store(digest)
 	}
 }

@@ -128,7 +128,7 @@ func (f *file) commitExisting(s *programChange, digest *stardust.Digest) error {
 			commitElsewhere = func() error { return f.commitConflictCopy(digest, record.Parent, record.Name) }
 		default:
 			f.followVersion(&record)
-			s.willChange(&record, digest != nil && !f.hasCommitted)
+			s.willChange(&record, digest != nil && !f.hasCommitted.Load())
 			err = f.patchAt(s.burstContext(ctx), now, &record, digest)
 		}
 		return isStaleRevision(err), err

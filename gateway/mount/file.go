@@ -29,8 +29,8 @@ type file struct {
 	name   string
 	// setAside is the entity of the file that a new one may be a save of, or zero.
 	setAside int64
-	// hasCommitted says that content has been committed since the file was opened. mu guards it.
-	hasCommitted bool
+	// hasCommitted says that content has been committed since the file was last opened for writing.
+	hasCommitted atomic.Bool
 
 	opens   int // guarded by mountState.mu
 	writers atomic.Int32

@@ -360,3 +360,13 @@ func TestThePastShowsNothingErasedOrForgotten(t *testing.T) {
 	kit.Must(t, err)
 	f.sh("test ! -e " + past + "other")
 }
+
+func TestAnUndoReachesEachVersionOfAFileThatStaysOpenForReading(t *testing.T) {
+	f, _ := mountedWithPauses(t)
+	f.put("a", "zero")
+	reader, err := os.Open(f.path("a"))
+	kit.Must(t, err, os.WriteFile(f.path("a"), []byte("first"), 0o600))
+	before := f.revision()
+	kit.Must(t, os.WriteFile(f.path("a"), []byte("second"), 0o600), reader.Close())
+	f.wantUndo(before)
+}

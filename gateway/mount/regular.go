@@ -80,6 +80,7 @@ func (r *regularFile) open(ctx context.Context, flags uint32, repeated bool) (fs
 	}
 	if !reads || empties {
 		f.recordPath()
+		f.hasCommitted.Store(false) // the kernel may not have released the last descriptor yet
 	}
 	if empties {
 		err := f.truncate(ctx, 0)
