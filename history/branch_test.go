@@ -11,6 +11,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history"
+	queue "github.com/stardustdb/stardust/internal/db/commit"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/internal/testing/kit"
@@ -358,6 +359,17 @@ func TestADiscardedTrialHandsTheBaseBack(t *testing.T) {
 		stories[name+", by rm"] = strings.ReplaceAll(steps, "DISCARD", "rm ci")
 	}
 	tellAll(t, stories)
+}
+
+func TestAGuestThatKnowsNoFallbacksCanMoveATag(t *testing.T) {
+	s := newStory(t)
+	s.tell(named + "branch app ci trial; merge try ci; begin")
+	tags, err := inside.Of(s.db).StoredTags()
+	kit.Must(t, err)
+	read := tags[0]
+	read.Fallbacks = nil
+	kit.Must(t, inside.Of(s.batch).EditTag(queue.TagEdit{Name: read.Name, Old: &read, New: &read}))
+	s.tell("commit")
 }
 
 func TestBranchesAreListedAndDeleted(t *testing.T) {

@@ -278,7 +278,7 @@ func (u *tagUndo) addTo(g *branchGraph) error {
 // restoreTag makes the batch store the tag of a deleted branch again, less the merges that were undone meanwhile.
 func (g *branchGraph) restoreTag(deleted tree.Tag) {
 	standIn := g.tagNamed(standInName(&deleted))
-	if standIn != nil && standIn.Undone != 0 {
+	if standIn != nil {
 		g.edit(commit.TagEdit{Name: standIn.Name})
 		standIn.Base = cmp.Or(standIn.Base, standIn.Branch)
 		standIn.Name, standIn.IsAutomatic, standIn.Undone, standIn.Branch = deleted.Name, deleted.IsAutomatic, 0, deleted.Branch

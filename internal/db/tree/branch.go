@@ -108,6 +108,17 @@ func (t *Tag) TakeBranchFrom(old *Tag) {
 	t.BranchRecord = BranchRecord{IsAutomatic: old.IsAutomatic, Created: old.Created, Origin: old.Origin}
 }
 
+// WithoutNewerMembers returns a tag, which may be nil, as a process of release 0.11 reads it. A guest of that release names
+// this value as the one that its edit replaces.
+func (t *Tag) WithoutNewerMembers() *Tag {
+	if t == nil {
+		return nil
+	}
+	known := *t
+	known.Fallbacks, known.Undone = nil, 0
+	return &known
+}
+
 // IsMovedFrom reports whether a tag has another base than its previous value. After a discarded trial, a merge can bring
 // the same revision to another target.
 func (t *Tag) IsMovedFrom(previous *Tag) bool {
