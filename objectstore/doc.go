@@ -14,5 +14,5 @@
 // Store must do.
 //
 // The interface follows the ObjectStore trait of the Rust crate object_store,
-// which SlateDB's RFC 0034 (see docs/mirror.md) is written against.
+// which SlateDB's RFC 0034 (see docs/mirror-go.md) is written against.
 package objectstore
