@@ -166,11 +166,11 @@ func (s *simulation) checkFiles(l *life, local map[objectstore.Path]objectstore.
 			drafts[path] = true
 			continue
 		}
-		if !isTemporary(name) && unread > 0 {
-			unread--
+		if isTemporary(name) && l.uploads > 0 || !fresh && l.vanishes > 0 && strings.HasSuffix(name, ".meta") {
 			continue
 		}
-		if isTemporary(name) && l.uploads > 0 || !fresh && l.vanishes > 0 && strings.HasSuffix(name, ".meta") {
+		if !isTemporary(name) && unread > 0 {
+			unread--
 			continue
 		}
 		s.failf("leak: %q is left", name)

@@ -29,7 +29,7 @@ func (s *simulation) event() bool {
 	case hit(s.config.others):
 		s.other()
 	case hit(s.config.fullDisks):
-		s.setFull(!s.full)
+		s.setFull(!s.full && !s.gentle)
 	case hit(s.config.rots):
 		return s.rot()
 	case hit(s.config.vanishes):

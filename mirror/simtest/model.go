@@ -168,8 +168,13 @@ func (s *simulation) allow(ob *object, kind turnKind) {
 	if n := len(ob.line); n > 0 && ob.line[n-1].download && ob.group {
 		return
 	}
-	if kind == turnFetch && s.life.mirror.Handle().Contains(ob.path) && !slices.ContainsFunc(ob.line, func(t *turn) bool { return !t.done }) {
-		return // at most evictions are pending, which the fetch cancels
+	handle := s.life.mirror.Handle()
+	if kind == turnFetch && handle.Contains(ob.path) && !slices.ContainsFunc(ob.line, func(t *turn) bool { return !t.done }) {
+		// A refetch that its caller has left may still be replacing the copy, and loses it if the disk fails then.
+		_, isBeingReplaced := progressOf(handle.Stats(), ob.path)
+		if !isBeingReplaced {
+			return // at most evictions are pending, which the fetch cancels
+		}
 	}
 	ob.allowed++
 	ob.group = true
