@@ -622,3 +622,18 @@ func TestAMirrorLocksItsDirectoryAgainWhenItsSuccessorHasEnded(t *testing.T) {
 		first.wantLocal("x", "one")
 	})
 }
+
+func TestAnUnreadableCopyKeepsItsNameFromAKeyThatDiffersInCase(t *testing.T) {
+	bubble(t, func(e *env) {
+		e.put("a/X", "upper")
+		e.close()
+		_ = e.disk.Remove(dir + "/INDEX")
+		e.failOn(vfs.OpOpen, ".X.obj.meta", syscall.EIO)
+		e.open()
+		e.onDisk(nil)
+		e.put("a/x", "lower")
+		e.reopen()
+		e.wantLocal("a/X", "upper")
+		e.wantLocal("a/x", "lower")
+	})
+}

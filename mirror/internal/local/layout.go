@@ -120,7 +120,7 @@ type Layout struct {
 	byPrefix map[string]*parentDir // keyed by the hexadecimal MD5 prefix
 	byPath   map[string]*parentDir
 	claims   int // the total number of claims of all paths
-	// plainNameOwners maps the hash of each plain (unhashed) file name in use, in lower case, to the hash of the
+	// plainNameOwners maps the hash of each plain (unhashed) file name in use, in lower case, to the ownerKey of the
 	// path that owns the name. extraClaims counts the owner's claims beyond the first, which few paths have.
 	plainNameOwners map[uint64]uint64
 	extraClaims     map[uint64]int
@@ -179,7 +179,7 @@ func (l *Layout) claimForm(path objectstore.Path, hashed bool) (bool, error) {
 	if hashed || !canUsePlainName(path) {
 		return true, nil
 	}
-	key, owner := l.foldKey(dir.prefix, path.Base()), maphash.String(l.pathSeed, string(path))
+	key, owner := l.foldKey(dir.prefix, path.Base()), l.ownerKey(dir.prefix, path.Base())
 	switch currentOwner, ok := l.plainNameOwners[key]; {
 	case !ok:
 		l.plainNameOwners[key] = owner
@@ -189,6 +189,19 @@ func (l *Layout) claimForm(path objectstore.Path, hashed bool) (bool, error) {
 		return true, nil
 	}
 	return false, nil
+}
+
+// reserve keeps paths that differ only in case from taking the name of a file whose path is unknown. The file's own
+// path can still claim the name. A reservation is never released.
+func (l *Layout) reserve(name FileName) {
+	prefix, base := string(name[:prefixLength]), strings.TrimSuffix(string(name[prefixLength+1:]), objectSuffix)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	key := l.foldKey(prefix, base)
+	_, isOwned := l.plainNameOwners[key]
+	if !isOwned {
+		l.plainNameOwners[key] = l.ownerKey(prefix, base)
+	}
 }
 
 // release undoes one claim of path. hashed is the form of the name that was claimed.
@@ -302,6 +315,11 @@ func (l *Layout) getOrCreateParent(path string) (*parentDir, error) {
 func (l *Layout) prefix(parent string) string {
 	sum := l.md5Sum("/" + parent)
 	return hex.EncodeToString(sum[:])
+}
+
+// ownerKey returns a hash of a plain file name as it is spelled, which identifies its path.
+func (l *Layout) ownerKey(prefix, base string) uint64 {
+	return maphash.Comparable(l.pathSeed, [2]string{prefix, base})
 }
 
 // foldKey returns a hash of a plain file name that ignores the case of ASCII letters.

@@ -269,6 +269,7 @@ func (r *Recovery) adoptOrRemove(f parsedPair) error {
 	case f.isUnreadable:
 		// A transient error of the disk or a network file system must not destroy copies. This copy is not served
 		// for now. The next download replaces it, or the next startup tries to read it again.
+		r.d.Layout.reserve(f.name)
 		r.Result.Unreadable++
 		r.d.ErrorCounts.IOErrors.Add(1)
 		r.d.logger.Warn("cannot read local copy; leaving it in place", "file", f.name.object(), "error", err)
