@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"iter"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/stardustdb/stardust/internal/db/commit"
@@ -12,11 +13,14 @@ import (
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
+	"github.com/stardustdb/stardust/internal/storage/chunk"
 	"github.com/stardustdb/stardust/internal/storage/container"
 	"github.com/stardustdb/stardust/internal/storage/readset"
+	"github.com/stardustdb/stardust/internal/storage/seal"
 )
 
-// The files inside*.go have what other packages of this module reach by [inside.Of]. Programs cannot.
+// This file has the methods that other packages of this module reach by [inside.Of], and that programs cannot call.
+// Those for searches are in search.go.
 
 type (
 	dbDoor    = inside.Door[dbInside]
@@ -195,4 +199,272 @@ func (i treeInside) DatedAttributes(times *tree.ContentTimes, entity int64) (fil
 		return err
 	})
 	return file, withOp(opAttributes, err)
+}
+
+// batchInside has the further methods of a Batch. Their errors end the batch, as those of its reads do.
+type batchInside struct{ b *Batch }
+
+// For implements what [inside.Of] asks for.
+func (batchInside) For(b *Batch) batchInside { return batchInside{b} }
+
+// Revision returns the revision that the batch reads.
+func (i batchInside) Revision() (revision int64, _ error) {
+	err := i.b.withView(func() error {
+		revision = i.b.view.snapshot.revision
+		return nil
+	})
+	return revision, err
+}
+
+// MakeSeparable sets [BatchOptions.Separable].
+func (i batchInside) MakeSeparable() {
+	i.b.mu.Lock()
+	defer i.b.mu.Unlock()
+	i.b.isSeparable = true
+}
+
+// Tags returns all tags as the batch sees them. The commit does not validate this read.
+func (i batchInside) Tags() (tags []tree.Tag, _ error) {
+	err := i.b.read(verbUnvalidatedStat, "", func(v *catalog.View, _ *commit.Found) error {
+		stored, err := tree.AllTags(v)
+		tags = i.b.branching.Tags(stored)
+		return err
+	})
+	return tags, err
+}
+
+// EntityAt returns the number by which a tag names the node at a path, which is negative for a node that the batch has
+// made. It has the errors of [Batch.Stat]. The commit does not validate this read.
+func (i batchInside) EntityAt(path string) (entity int64, _ error) {
+	b := i.b
+	at, _ := pathTarget(path) // read checks the path
+	err := b.read(verbUnvalidatedStat, path, func(_ *catalog.View, found *commit.Found) error {
+		entity, b.edits = b.branching.EntityInTags(b.view.staging, b.edits, at, found.Node.Entity)
+		if len(b.edits) > len(b.labels) {
+			b.labels, b.drafts = append(b.labels, editLabel{}), append(b.drafts, nil)
+		}
+		return nil
+	})
+	return entity, err
+}
+
+// PathOf is the inverse of EntityAt. It returns StatusNotFound for a node that the batch does not see.
+func (i batchInside) PathOf(entity int64) (path string, _ error) {
+	err := i.b.read(verbUnvalidatedStat, "", func(*catalog.View, *commit.Found) error {
+		staging := i.b.view.staging
+		names, err := tree.Path(staging.Tree(), staging.StagedEntity(entity))
+		path = "/" + strings.Join(names, "/")
+		return err
+	})
+	return path, err
+}
+
+// EditTag adds the edit of a tag. The commit conflicts unless the tag is as the edit expects.
+func (i batchInside) EditTag(e commit.TagEdit) error {
+	return i.b.withView(func() error {
+		i.b.branching.EditTag(e)
+		return nil
+	})
+}
+
+// AddMerge marks the batch's commit as a merge; see [commit.Branching.AddMerge].
+func (i batchInside) AddMerge(merge tree.MergeOf, isAlone bool) {
+	i.b.mu.Lock()
+	defer i.b.mu.Unlock()
+	i.b.branching.AddMerge(merge, isAlone)
+}
+
+// GuardRemoval makes the commit conflict if the batch removes the directory at a path, or a part of it, and another
+// writer has changed anything there. It does nothing if the path is missing.
+func (i batchInside) GuardRemoval(path string) {
+	names, _ := tree.SplitPath(path) // read checks the path
+	_ = i.b.read(verbUnvalidatedStat, path, func(_ *catalog.View, found *commit.Found) error {
+		i.b.branching.GuardRemoval(names, found.Node)
+		return nil
+	})
+}
+
+// AddCopy notes that the batch's last edits have made a branch. It fills in c.End.
+func (i batchInside) AddCopy(c commit.Copy) {
+	i.b.mu.Lock()
+	defer i.b.mu.Unlock()
+	c.End = len(i.b.edits)
+	i.b.branching.AddCopy(c)
+}
+
+// RequireUnchangedTree makes the commit conflict as [Batch.Find] does, and has its errors. It reports whether the batch
+// itself has edited a node at or beneath path.
+func (i batchInside) RequireUnchangedTree(path string) (isEdited bool, _ error) {
+	b := i.b
+	top, _ := tree.SplitPath(path) // read checks the path
+	err := b.read(commit.Stat, path, func(_ *catalog.View, found *commit.Found) error {
+		b.view.staging.TrackSearch(&found.Node)
+		isEdited = commit.ChangesWithin(b.edits, top)
+		return nil
+	})
+	return isEdited, err
+}
+
+// DeferCleanup is for a caller that adds edits on an event loop. A failed edit then ends the batch and its turn, but
+// only [Batch.Close] frees the batch's content, which waits for the disk.
+func (i batchInside) DeferCleanup() {
+	b := i.b
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.defersCleanup = true
+}
+
+// Fail ends the batch as a failed edit does. Later calls return StatusClosed.
+func (i batchInside) Fail() {
+	b := i.b
+	if b.tree.db.beginCall() != nil { // DB.Close ends the batch
+		return
+	}
+	defer b.tree.db.activeCalls.Done()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.err = errBatchEnded()
+	b.failLocked(nil)
+}
+
+// The methods that end in IfFree are for a language whose thread cannot be interrupted inside a call. Each does its work
+// only if the work is short, and waits for no other writer, process or bucket. Otherwise it does nothing, and says so.
+
+// The most content, in bytes, and the most edits that count as short work.
+const (
+	maxShortContentSize = chunk.Min
+	maxShortEdits       = 100
+)
+
+// WriteFileIfFree is [Tree.WriteFile], or does nothing and reports false.
+func (i treeInside) WriteFileIfFree(path string, data []byte, options *PutOptions) (_ Record, isFree bool, _ error) {
+	v := i.v
+	if len(data) > maxShortContentSize || !v.canWriteNow() {
+		return Record{}, false, nil
+	}
+	ctx, leave := v.db.engine().AdmitIfFree(v.context())
+	if leave == nil {
+		return Record{}, false, nil
+	}
+	defer leave()
+	r, err := v.WithContext(ctx).WriteFile(path, data, options)
+	return r, true, err
+}
+
+// ExclusiveBatchIfFree begins an exclusive batch, or returns nil.
+func (i treeInside) ExclusiveBatchIfFree() *Batch {
+	v := i.v
+	if !v.canWriteNow() {
+		return nil
+	}
+	turn := v.db.engine().TakeFreeTurn()
+	if turn == nil {
+		return nil
+	}
+	return v.newBatch(BatchOptions{}, turn)
+}
+
+// CommitIfFree is [Batch.Commit], or does nothing and reports false.
+func (i batchInside) CommitIfFree() (_ BatchResult, isFree bool, _ error) {
+	b := i.b
+	if !b.hasShortCommit() || !b.tree.canWriteNow() {
+		return BatchResult{}, false, nil
+	}
+	ctx, leave := b.tree.db.engine().AdmitIfFree(b.turn.commitContext(b.tree.context()))
+	if leave == nil {
+		return BatchResult{}, false, nil
+	}
+	defer leave()
+	result, err := b.commitWith(ctx)
+	return result, true, err
+}
+
+// hasShortCommit reports whether the commit visits few nodes, and has little content to flush or to free.
+func (b *Batch) hasShortCommit() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	checksDirectories := b.view != nil && len(b.view.staging.DirectoryChecks()) > 0
+	if len(b.edits) > maxShortEdits || checksDirectories {
+		return false
+	}
+	var contentSize int64
+	for i := range b.edits {
+		if b.edits[i].MayVisitManyNodes() {
+			return false
+		}
+		contentSize += b.edits[i].Size
+	}
+	return contentSize <= maxShortContentSize
+}
+
+// canWriteNow reports whether the tree is writable, and its context has not ended.
+func (v Tree) canWriteNow() bool { return v.checkWritable() == nil && v.context().Err() == nil }
+
+// The following functions let a bucket have the keys that a file has. A key slot stores the database's encryption key,
+// encrypted with one user's key.
+
+// NewSealing returns the keys for a new database encrypted according to e, or nil for
+// an unencrypted one.
+func (dbInside) NewSealing(e *Encryption) (*container.Sealing, error) {
+	return e.keysForNewFile(seal.DefaultCost())
+}
+
+// Unseal unlocks the key of the named encrypted database, as Open does for a file.
+func (dbInside) Unseal(e *Encryption, name string, slots []seal.Slot) (seal.Key, error) {
+	c, err := e.credentials()
+	if err != nil {
+		return seal.Key{}, err
+	}
+	key, err := c.Open(slots)
+	if coded := keyError(name, err); coded != nil {
+		err = coded
+	}
+	return key, err
+}
+
+// DescribeSlots returns a description of each slot. key is the database's encryption key, which decrypts the labels.
+func (dbInside) DescribeSlots(s []seal.Slot, key seal.Key) []Key {
+	keys := make([]Key, len(s))
+	for i := range s {
+		keys[i] = describeKey(&s[i], key)
+	}
+	return keys
+}
+
+// AddSlot returns the slots with a new one appended, which gets the first free number. It
+// returns StatusConflict if there are already ten.
+func (dbInside) AddSlot(s []seal.Slot, newSlot func() (seal.Slot, error)) ([]seal.Slot, error) {
+	if len(s) >= seal.MaxSlots {
+		return nil, withOp(opAddKey, conflictError("", "there are already %d keys, the maximum; remove one first", len(s)))
+	}
+	slot, err := newSlot()
+	if err != nil {
+		return nil, err
+	}
+	taken := make(map[byte]bool)
+	for i := range s {
+		taken[s[i].Number] = true
+	}
+	for slot.Number = 1; taken[slot.Number]; slot.Number++ {
+	}
+	return append(slices.Clip(s), slot), nil
+}
+
+// RemoveSlot returns the slots without the one that has the given number. It returns
+// StatusNotFound if there is no such slot, and StatusConflict if it is the only one
+// left.
+func (dbInside) RemoveSlot(s []seal.Slot, number int) ([]seal.Slot, error) {
+	var left []seal.Slot
+	for _, slot := range s {
+		if int(slot.Number) != number {
+			left = append(left, slot)
+		}
+	}
+	switch len(left) {
+	case len(s):
+		return nil, withOp(opRemoveKey, notFoundError("there is no key %d", number))
+	case 0:
+		return nil, withOp(opRemoveKey, conflictError("", "key %d is the last one; without it nobody could open the database", number))
+	}
+	return left, nil
 }

@@ -1,9 +1,9 @@
 #!/bin/bash
 # Records the files that two kills in a row leave behind with releases a38e37b7 and 39de5140, in
-# internal/testing/compat/testdata/killed.tar.gz. The arguments are the programs of those releases, named
+# internal/testing/compat/testdata/stored/killed.tar.gz. The arguments are the programs of those releases, named
 # stardust-RELEASE. Needs strace and GNU tar.
 set -eu
-record=$(cd "$(dirname -- "$0")/.." && pwd)/internal/testing/compat/testdata/killed.tar.gz
+record=$(cd "$(dirname -- "$0")/.." && pwd)/internal/testing/compat/testdata/stored/killed.tar.gz
 work=$(mktemp -d /tmp/killed.XXXXXX)
 trap 'rm -rf "$work"' EXIT
 mkdir "$work/record"

@@ -106,6 +106,7 @@ expire encrypted-forgotten.db encrypted-expired-bucket --passphrase-file passphr
 ls expired-bucket/snapshots/* encrypted-expired-bucket/snapshots/* >/dev/null
 
 tar --format=posix --pax-option=exthdr.name=%f,delete=atime,delete=ctime --sort=name --owner=0 --group=0 --numeric-owner \
-	-c -- * | gzip -9n >../record/stored.tar.gz
+	-c -- * | gzip -9n >../stored.tar.gz
+mv ../stored.tar.gz "$records/stored/$1.tar.gz"
 mv ../record "$record"
 echo "$1 $2" >>"$records/releases.txt"

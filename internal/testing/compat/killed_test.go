@@ -12,7 +12,7 @@ import (
 // tools/record-kills.sh made them.
 func TestWhatTwoKillsLeftOfAReleaseOpensWithEveryAcknowledgedCommit(t *testing.T) {
 	t.Parallel()
-	path, dir := peertest.Program(t), unpack(t, "testdata/killed.tar.gz")
+	path, dir := peertest.Program(t), unpack(t, "testdata/stored/killed.tar.gz")
 	for successor, advice := range map[string]string{
 		"idled":     "",
 		"committed": "",

@@ -25,7 +25,7 @@ func TestWhatEveryReleaseStoredIsReadAndWritten(t *testing.T) {
 	t.Parallel()
 	path := peertest.Program(t)
 	eachRelease(t, func(t *testing.T, release string) {
-		dir := unpack(t, filepath.Join("testdata", release, "stored.tar.gz"))
+		dir := unpack(t, filepath.Join("testdata", "stored", release+".tar.gz"))
 		run := func(name string, check func(p program)) {
 			t.Run(name, func(t *testing.T) { check(program{t, path, dir}) })
 		}

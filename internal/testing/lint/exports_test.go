@@ -11,8 +11,8 @@ import (
 	"testing"
 )
 
-// moduleOnlyExports is how many functions module_only.go exports. Releases have had them, so none can go.
-const moduleOnlyExports = 28
+// deprecatedExports is how many functions deprecated.go exports. Releases have had them, so none can go.
+const deprecatedExports = 41
 
 // What only this module needs belongs behind package inside. Such an export says so in its comment, or takes or
 // returns a type that programs cannot name. staticcheck refuses calls of the deprecated ones.
@@ -32,15 +32,15 @@ func TestTheRootExportsNothingNewForThisModuleAlone(t *testing.T) {
 		}
 		for _, f := range exportedFunctions(file) {
 			isForModule := strings.Contains(strings.Join(strings.Fields(f.Doc.Text()), " "), "this module") || namesInternalType(file, f.Type)
-			if filepath.Base(path) == "module_only.go" {
+			if filepath.Base(path) == "deprecated.go" {
 				frozen++
 			} else if isForModule {
 				t.Errorf("%s: %s is no use to programs; put it behind package inside", positions.Position(f.Pos()), f.Name)
 			}
 		}
 	}
-	if frozen != moduleOnlyExports {
-		t.Errorf("module_only.go exports %d functions, want %d", frozen, moduleOnlyExports)
+	if frozen != deprecatedExports {
+		t.Errorf("deprecated.go exports %d functions, want %d", frozen, deprecatedExports)
 	}
 }
 
