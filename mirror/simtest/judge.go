@@ -7,6 +7,7 @@ import (
 	"io"
 
 	"github.com/stardustdb/stardust/mirror"
+	directory "github.com/stardustdb/stardust/mirror/internal/local"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -95,7 +96,8 @@ func (s *simulation) cause(l *life, o *op, err error) string {
 			return "the mirror is open"
 		}
 	case errors.As(err, &local):
-		damaged := s.config.verify && len(o.paths) > 0 && s.object(o.path()).rotten
+		isChecked := s.config.verify || errors.Is(err, directory.ErrTempFileCorrupt) // a draft's reads always are
+		damaged := isChecked && len(o.paths) > 0 && s.object(o.path()).rotten
 		if l.localFaults == 0 && !damaged {
 			return "the disk has not failed"
 		}
