@@ -131,11 +131,8 @@ func (db *DB) transactions(from int64, latest func() (*Snapshot, error)) iter.Se
 		for next, page := max(from, 1), 1; next <= last.revision; page = min(4*page, maxPage) {
 			var got []*catalog.Transaction
 			facts := 0
-			err := db.view(context.Background(), catalog.LatestRevision, true, func(v *catalog.View) (err error) {
-				if gaps, err = v.Gaps(); err != nil {
-					return err
-				}
-				return v.Transactions(next, func(t *catalog.Transaction) bool {
+			err := db.view(context.Background(), catalog.LatestRevision, true, func(v *catalog.View) error {
+				err := v.Transactions(next, func(t *catalog.Transaction) bool {
 					if t.ID > last.revision {
 						return false
 					}
@@ -143,6 +140,15 @@ func (db *DB) transactions(from int64, latest func() (*Snapshot, error)) iter.Se
 					facts += len(t.Facts)
 					return len(got) < page && facts < pageFacts
 				})
+				if len(got) == 0 {
+					return err
+				}
+				var errGaps error
+				gaps, errGaps = v.GapsBetween(got[0].ID, got[len(got)-1].ID)
+				if errGaps != nil {
+					got = nil
+				}
+				return cmp.Or(errGaps, err)
 			})
 			for _, t := range got {
 				out, bad := newTransaction(t)

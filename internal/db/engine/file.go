@@ -69,12 +69,12 @@ func (f *File) Size() (int64, error) {
 //
 // Listing the records reads every chunk row, so it is put off until it is worth the time. Until then new records
 // are appended after the end of the file. That is safe once no row is known to point there. After a clean close the
-// superblock guarantees this. After a crash only the rows can show it.
+// superblock guarantees this. After a crash only the rows can show it. A running writer has checked that already.
 func (f *File) initHeap(v *catalog.View, c *catalog.Catalog, readOnly bool) error {
 	closedCleanly := f.Container.WasClosedCleanly()
 	var end int64
 	var err error
-	if !closedCleanly {
+	if !closedCleanly && !f.Container.IsBesideWriter() {
 		end, err = f.lastRecordEnd(v)
 		if err == nil {
 			err = f.checkNotTruncated(v, end)

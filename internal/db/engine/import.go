@@ -152,7 +152,7 @@ func (t *ImportTarget) State(revision int64) (s importer.State, err error) {
 			return err
 		}
 		if revision >= 0 {
-			gaps, err := v.Gaps()
+			gaps, err := v.GapsBetween(revision, revision)
 			if err != nil {
 				return err
 			}

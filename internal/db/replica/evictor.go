@@ -99,6 +99,19 @@ func (r *evictor) bound(ctx context.Context) (int64, error) {
 	return min(most, limit), nil
 }
 
+// estimateUsed returns about how many bytes the content takes. The exact number may need a scan of all chunks.
+func (r *evictor) estimateUsed(ctx context.Context) (int64, error) {
+	var totals catalog.Totals
+	err := r.db.read(ctx, func(v *catalog.View) (err error) {
+		totals, err = v.Totals()
+		return err
+	})
+	if err != nil {
+		return 0, err
+	}
+	return r.db.parts.Heap.EstimateUsed(totals.Chunks-totals.MissingChunks, totals.StoredBytes)
+}
+
 // trim evicts until the content is within its bound, and ahead more bytes would be too.
 func (r *evictor) trim(ctx context.Context, ahead int64) error {
 	if err := r.turn.Acquire(ctx, 1); err != nil {
@@ -110,7 +123,10 @@ func (r *evictor) trim(ctx context.Context, ahead int64) error {
 	if err != nil || r.most == math.MaxInt64 {
 		return err
 	}
-	takes, err := r.db.parts.Heap.Used()
+	takes, err := r.estimateUsed(ctx)
+	if err == nil && takes+ahead > r.most {
+		takes, err = r.db.parts.Heap.Used()
+	}
 	if err != nil || takes+ahead <= r.most {
 		return err
 	}

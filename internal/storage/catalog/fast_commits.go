@@ -143,8 +143,16 @@ func (c *Catalog) makeDurable(t *Tx) error {
 }
 
 // WriteBackRecordCopies writes the record copies of fast commits to their offsets in the file, flushes them, and deletes the
-// copies. It writes nothing if there are no copies.
+// copies. If there are none, it does not open the write connection, which would take a third of a short use of the file.
 func (c *Catalog) WriteBackRecordCopies(ctx context.Context) error {
+	var some bool
+	err := c.ReadFewRows(ctx, LatestRevision, func(v *View) (err error) {
+		some, err = v.hasRecordCopies()
+		return err
+	})
+	if err == nil && !some {
+		return nil
+	}
 	return c.Write(ctx, c.writeBackAndDropCopies)
 }
 
@@ -171,11 +179,16 @@ func (t *Tx) DiscardRecordCopies() error {
 		return err
 	}
 	defer t.markChangesAccounted(t.conn.changeCount())
-	some, err := t.conn.queryInt(`SELECT EXISTS(SELECT 1 FROM carried)`)
-	if err != nil || some == 0 { // a DELETE would write the table's page even if the table is empty
+	some, err := t.hasRecordCopies()
+	if err != nil || !some { // a DELETE would write the table's page even if the table is empty
 		return err
 	}
 	return t.conn.exec(`DELETE FROM carried`)
+}
+
+func (v *View) hasRecordCopies() (bool, error) {
+	some, err := v.conn.queryInt(`SELECT EXISTS(SELECT 1 FROM carried)`)
+	return some != 0, err
 }
 
 // RecordCopies returns the record copies that fast commits have stored for the chunks with ids from first to last. It

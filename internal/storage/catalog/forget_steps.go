@@ -49,7 +49,12 @@ type ForgetGeneration struct {
 
 // ForgetGeneration returns the current forget generation, which changes with every forget.
 func (v *View) ForgetGeneration() (ForgetGeneration, error) {
-	last, _, err := v.lastForget()
+	find := v.lastForget
+	journaled, _ := v.Setting(settingJournaled) // without a readable setting, the forgotten ranges decide
+	if journaled != "" {
+		find = v.lastListedForget // every forget is listed, so there is no need to read all ranges
+	}
+	last, _, err := find()
 	return ForgetGeneration{last.last, last.id}, err
 }
 

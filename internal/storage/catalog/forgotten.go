@@ -91,23 +91,27 @@ func (v *View) gapAt(revision int64) (g revisionGap, found bool, err error) {
 type Gaps []revisionGap
 
 // Gaps returns all ranges of forgotten revisions, in order.
-func (v *View) Gaps() (all Gaps, err error) {
+func (v *View) Gaps() (Gaps, error) { return v.GapsBetween(0, LatestRevision) }
+
+// GapsBetween returns, in order, at least those ranges of forgotten revisions that have a revision from first to last.
+func (v *View) GapsBetween(first, last int64) (some Gaps, err error) {
 	if there, err := v.hasTable(`forgotten`); err != nil || !there {
 		return nil, err
 	}
-	err = v.conn.query(`SELECT `+gapColumns+` FROM forgotten ORDER BY first`, func(s *sqlite3.Stmt) (bool, error) {
+	err = v.conn.query(`SELECT `+gapColumns+` FROM forgotten WHERE first <= ? ORDER BY first DESC`, func(s *sqlite3.Stmt) (bool, error) {
 		var g revisionGap
 		err := scanGap(s, &g)
-		all = append(all, g)
-		return true, err
-	})
-	return all, err
+		some = append(some, g)
+		return g.first > first, err
+	}, last)
+	slices.Reverse(some)
+	return some, err
 }
 
 // HasForgotten reports whether any revision or payload was forgotten.
 func (v *View) HasForgotten() (bool, error) {
-	if all, err := v.Gaps(); err != nil || len(all) > 0 {
-		return len(all) > 0, err
+	if last, err := v.GapsBetween(LatestRevision, LatestRevision); err != nil || len(last) > 0 {
+		return len(last) > 0, err
 	}
 	if there, err := v.hasTable(`removed`); err != nil || !there {
 		return false, err

@@ -255,7 +255,7 @@ func (c *conn) readRecordHeader(id int64) ([]byte, error) {
 // HasNodeChangesAfter reports whether any transaction after revision changed a node, as opposed to only annotations. It
 // also reports true if that revision or a later one was forgotten.
 func (v *View) HasNodeChangesAfter(revision int64) (touched bool, err error) {
-	if gaps, err := v.Gaps(); err != nil || gaps.HasAfter(revision-1) {
+	if gaps, err := v.GapsBetween(LatestRevision, LatestRevision); err != nil || gaps.HasAfter(revision-1) {
 		return true, err
 	}
 	err = v.Transactions(revision+1, func(t *Transaction) bool {

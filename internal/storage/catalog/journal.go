@@ -140,21 +140,25 @@ func (v *View) gapsChecksum() (int64, error) {
 	return v.conn.queryInt(`SELECT sum(crc + 1) FROM forgotten`)
 }
 
-// lastForget returns the newest journal entry, without its changes. Anything that was forgotten without an entry,
-// as by a release that keeps no journal, counts as one more forget. For that forget it returns a synthetic entry,
-// and listed is false.
-func (v *View) lastForget() (last journalEntry, listed bool, err error) {
-	if there, err := v.hasTable(`journal`); err != nil {
+// lastListedForget returns the newest journal entry, without its changes, and whether there is one.
+func (v *View) lastListedForget() (last journalEntry, listed bool, err error) {
+	if there, err := v.hasTable(`journal`); err != nil || !there {
 		return last, false, err
-	} else if there {
-		err = v.conn.query(`SELECT last, id, gaps FROM journal ORDER BY last DESC LIMIT 1`, func(s *sqlite3.Stmt) (bool, error) {
-			last.last, last.gapsChecksum, listed = s.ColumnInt64(0), s.ColumnInt64(2), true
-			copy(last.id[:], s.ColumnRawBlob(1))
-			return false, nil
-		})
-		if err != nil {
-			return last, false, err
-		}
+	}
+	err = v.conn.query(`SELECT last, id, gaps FROM journal ORDER BY last DESC LIMIT 1`, func(s *sqlite3.Stmt) (bool, error) {
+		last.last, last.gapsChecksum, listed = s.ColumnInt64(0), s.ColumnInt64(2), true
+		copy(last.id[:], s.ColumnRawBlob(1))
+		return false, nil
+	})
+	return last, listed, err
+}
+
+// lastForget is lastListedForget, but anything that was forgotten without an entry, as by a release that keeps no
+// journal, counts as one more forget. For that forget it returns a synthetic entry, and listed is false.
+func (v *View) lastForget() (last journalEntry, listed bool, err error) {
+	last, listed, err = v.lastListedForget()
+	if err != nil {
+		return last, false, err
 	}
 	gaps, err := v.gapsChecksum()
 	if err != nil || listed && gaps == last.gapsChecksum {

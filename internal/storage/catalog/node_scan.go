@@ -215,15 +215,26 @@ func (v *View) EstimateScan(o *NodeScan) (int64, error) {
 }
 
 // EstimateSubtree returns how many nodes lie beneath a directory in the latest revision. It stops counting at most.
+//
+// It goes depth first, as a walk does, because the rows of one directory's files mostly share their pages, while the
+// row of each subdirectory lies on a page of its own.
 func (v *View) EstimateSubtree(directory, most int64) (count int64, err error) {
-	for pending := []int64{directory}; len(pending) > 0 && count < most && err == nil; pending = pending[1:] {
-		err = v.conn.queryInts(`SELECT iif(payload IS NULL, entity, 0) FROM node WHERE parent = ?`, func(subdirectory int64) bool {
-			if subdirectory != 0 {
-				pending = append(pending, subdirectory)
-			}
-			count++
-			return count < most
-		}, pending[0])
+	type level struct {
+		directory int64
+		after     []byte // the last name that was counted
+	}
+	for stack := []level{{directory, []byte{}}}; len(stack) > 0 && count < most && err == nil; {
+		top := stack[len(stack)-1]
+		stack = stack[:len(stack)-1]
+		err = v.conn.query(`SELECT iif(payload IS NULL, entity, 0), name FROM node WHERE parent = ? AND name > ? ORDER BY name`,
+			func(s *sqlite3.Stmt) (bool, error) {
+				count++
+				subdirectory := s.ColumnInt64(0)
+				if subdirectory != 0 {
+					stack = append(stack, level{top.directory, s.ColumnBlob(1, nil)}, level{subdirectory, []byte{}})
+				}
+				return subdirectory == 0 && count < most, nil
+			}, top.directory, top.after)
 	}
 	return count, err
 }

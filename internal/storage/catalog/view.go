@@ -62,16 +62,27 @@ func (v *View) Child(parent int64, name string) (n Node, found bool, err error) 
 	if err != nil || v.at == LatestRevision || found && n.Revision <= v.at {
 		return n, found, err
 	}
-	found = false
-	var old Version
+	return v.pastChild(parent, name)
+}
+
+// pastChild is pastNode for a name. In a kept revision only one node has a name. So the search ends at the newest
+// version that a kept revision shows, even if that version has ended: no older one can have outlasted it.
+func (v *View) pastChild(parent int64, name string) (n Node, found bool, err error) {
 	err = v.conn.query(`SELECT `+versionColumns+versionJoin+
-		`WHERE n.parent = ?1 AND n.name = ?2 AND n.revision <= ?3 AND n.until > ?3
-		ORDER BY n.revision DESC LIMIT 1`,
+		`WHERE n.parent = ?1 AND n.name = ?2 AND n.revision <= ?3 ORDER BY n.revision DESC`,
 		func(s *sqlite3.Stmt) (bool, error) {
-			found = true
-			return false, scanVersion(s, &old)
+			var old Version
+			if err := scanVersion(s, &old); err != nil {
+				return false, err
+			}
+			if old.Until > v.at {
+				n, found = old.Node, true
+				return false, nil
+			}
+			shownFrom, err := v.FirstKeptAtOrAfter(old.Revision)
+			return shownFrom >= old.Until, err
 		}, parent, []byte(name), v.at)
-	return old.Node, found, err
+	return n, found, err
 }
 
 // FilesWithPayload calls fn with the entity of each file whose content is the payload with the given row id, until fn

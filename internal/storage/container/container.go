@@ -42,6 +42,7 @@ type Container struct {
 	mode             os.FileMode // the file's permissions, which new auxiliary files get too
 	hadDamagedSlot   bool        // one superblock slot was damaged when the file was opened
 	wasClosedCleanly bool        // the result of WasClosedCleanly
+	isBesideWriter   bool        // the result of IsBesideWriter
 	// discardsLastCommit is Options.DiscardLastCommit: open the file without an inherited last commit.
 	discardsLastCommit bool
 	extendToSize       int64 // size in bytes to which Begin must lengthen the file; see ExtendOnBegin
@@ -115,6 +116,9 @@ func (c *Container) Format() int {
 // WasClosedCleanly reports whether the file was in a cleanly closed state when it was opened: it had no WAL, and
 // exactly the size that its superblock records. So it was not truncated, and has no data after its tail.
 func (c *Container) WasClosedCleanly() bool { return c.wasClosedCleanly }
+
+// IsBesideWriter reports whether the file was opened for reading while a writer had it open and had accepted it.
+func (c *Container) IsBesideWriter() bool { return c.isBesideWriter }
 
 // ReadOnly reports whether the file was opened for reading only.
 func (c *Container) ReadOnly() bool { return c.readOnly }

@@ -452,7 +452,7 @@ func (c *Container) waitForActiveWriter(deadline time.Time) (bool, error) {
 		case err != nil:
 			return false, err
 		case ready:
-			c.aux.names = n.auxNames
+			c.aux.names, c.isBesideWriter = n.auxNames, true
 			_, _, err := c.loadSuperblock()
 			return true, err
 		case c.superblock.version == oldestVersion && kind == controlV1Open:

@@ -185,6 +185,15 @@ func (h *Heap) Vacate(gone []Location) error {
 	return nil
 }
 
+// EstimateUsed is [Heap.Used] without the cost of [Heap.Learn]. While that is put off, it estimates the result from the
+// number of records and the stored size of their chunks.
+func (h *Heap) EstimateUsed(records, storedBytes int64) (int64, error) {
+	if !h.ignorant.Load() {
+		return h.Used()
+	}
+	return storedBytes + records*h.span(Location{Size: 1, Stored: 1}), nil
+}
+
 // Used returns how many bytes of the file records take, including those not yet
 // referenced. It returns an error when that cannot be known.
 func (h *Heap) Used() (int64, error) {
