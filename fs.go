@@ -16,7 +16,7 @@ import (
 // http.FileServerFS can answer 304. Info.Sys returns a [Record].
 //
 // The file system's errors are *fs.PathError values that wrap an [Error]. Test them with errors.Is, since
-// os.IsNotExist does not unwrap them.
+// os.IsNotExist does not unwrap them. docs/go.md has a wrapper for libraries that call os.IsNotExist.
 func (v Tree) FS() fs.FS { return treeFS{tree: v} }
 
 // treeFS implements fs.FS for the part of a Tree beneath one directory.

@@ -14,7 +14,7 @@ import (
 )
 
 // example is a block of Go in the manual: the body of a function that returns an error, and
-// may use the parameters in [signature].
+// may use the parameters in [signature]. A block that begins with a type is a declaration, which the examples may use.
 type example struct {
 	position string // the page and the line on which the code begins
 	code     string
@@ -102,11 +102,16 @@ func readExamples(t *testing.T) (examples []example) {
 // program returns the source of the examples and their frame, with the imports that they use.
 // The compiler's errors name the pages' lines.
 func program(examples []example) string {
-	var body, imports strings.Builder
+	var body, declarations, imports strings.Builder
 	fmt.Fprintf(&body, "%s\nvar examples = []%s{\n", frame, signature)
 	for _, e := range examples {
+		if strings.HasPrefix(e.code, "type ") {
+			fmt.Fprintf(&declarations, "//line %s\n%s", e.position, e.code)
+			e.code = ""
+		}
 		fmt.Fprintf(&body, "%s { {\n//line %s\n%s}\nreturn nil },\n", signature, e.position, e.code)
 	}
+	body.WriteString("}\n" + declarations.String())
 	code := regexp.MustCompile(`// .*`).ReplaceAllString(body.String(), "")
 	const module = "github.com/stardustdb/stardust"
 	for _, path := range []string{
@@ -118,5 +123,5 @@ func program(examples []example) string {
 			fmt.Fprintf(&imports, "import %q\n", path)
 		}
 	}
-	return "package main\n" + imports.String() + body.String() + "}\n"
+	return "package main\n" + imports.String() + body.String()
 }

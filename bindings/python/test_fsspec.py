@@ -112,6 +112,16 @@ def test_a_move_keeps_the_node_and_a_removal_needs_recursive(fs):
     assert fs.find("/", withdirs=True) == ["/", "/c", "/c/f"]
 
 
+def test_a_default_database_serves_plain_urls_and_yields_to_a_named_one(fs, monkeypatch, tmp_path_factory):
+    named = tmp_path_factory.mktemp("other") / "named"
+    monkeypatch.setitem(fsspec.config.conf, "stardust", {"database": "db"})
+    for url in "stardust://a" + ".bak", f"stardust://b::{named}":
+        with fsspec.open(url, "w") as file:
+            file.write("text")
+    assert fs.find("/") == ["/a.bak"]
+    assert fsspec.filesystem("stardust", database=named).find("/") == ["/b"]
+
+
 def test_mistakes_are_named_and_make_no_database(fs):
     with pytest.raises(ValueError, match="name the database"):
         pandas.read_csv("stardust://db/a.csv")

@@ -1,7 +1,9 @@
-"""fast_commits, checksum_reads, and the room that appends and seeks take. Run by the tests of cmd/libstardust."""
+"""fast_commits, checksum_reads, errors about options, and the room that appends and seeks take. Run by the tests of cmd/libstardust."""
 
 import asyncio
+import errno
 import os
+import pickle
 import sys
 import tempfile
 import unittest
@@ -30,6 +32,48 @@ class Case(unittest.TestCase):
         db = stardust.Database(self.file, **options)
         self.addCleanup(db.close)
         return db
+
+
+class Errors(Case):
+    def test_an_error_can_be_rebuilt_from_its_message(self):
+        with self.assertRaises(FileNotFoundError) as raised:
+            self.open().read_bytes("/typo.csv")
+        rebuilt = type(raised.exception)(f"while reading: {raised.exception}")  # as Dask does
+        self.assertIsInstance(rebuilt, FileNotFoundError)
+        self.assertIn("typo.csv", str(rebuilt))
+        self.assertEqual((rebuilt.status, rebuilt.name, rebuilt.code, rebuilt.report), (stardust.NOT_FOUND, "not_found", "", None))
+
+    def test_every_error_takes_the_arguments_of_oserror(self):
+        for kind in [stardust.Error, *stardust.Error.__subclasses__()]:
+            for arguments in (), ("text",), (ValueError("cause"),), (errno.EIO, "text"), (errno.EIO, "text", "/path"):
+                built, plain = kind(*arguments), OSError(*arguments)
+                for error in built, pickle.loads(pickle.dumps(built)):
+                    self.assertIs(type(error), kind)
+                    self.assertEqual((str(error), error.errno, error.filename), (str(plain), plain.errno, plain.filename))
+
+    def test_an_error_names_the_options_of_python(self):
+        secret = self.file.with_name("secret")
+        stardust.Database(secret, passphrase="x").close()
+        db = self.open()
+
+        def in_transaction():
+            with db.transaction() as tx:
+                tx.write_text("/a", "", expected_entity=1)
+
+        for call, expected in (
+            (lambda: stardust.Database(secret), "give the argument passphrase"),
+            (lambda: self.open(lock_timeout=0), "shared=True|on Windows"),
+            (lambda: self.open(lock_timeout=-1), "^lock_timeout: "),
+            (lambda: stardust.Database.temporary(recipients=[]), "^passphrase or recipients: "),
+            (db.forget, "set keep_last to 1"),
+            (lambda: db.forget(keep_within="soon"), "^keep_within: "),
+            (lambda: db.write_text("/a", "", expected_revision=1, exclusive=True), "^exclusive: conflicts with expected_revision"),
+            (lambda: db.write_text("/a", "", attributes={"stardust/x": 1}), "^attributes: "),
+            (in_transaction, "expected_entity: give expected_revision too"),
+            (lambda: db.read_text("/New: ExpectedRevision"), "/New: ExpectedRevision"),
+        ):
+            with self.subTest(expected), self.assertRaisesRegex(stardust.Error, expected):
+                call()
 
 
 class Options(Case):

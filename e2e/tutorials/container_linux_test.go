@@ -28,7 +28,8 @@ func TestTheCommandLineOfTheDeploymentServesAsOneMachine(t *testing.T) {
 	startPod := func() *machine {
 		m := &machine{dir: t.TempDir(), address: peertest.Address(t)}
 		m.cmd = exec.Command(command[0], command[1:]...)
-		f.launch(m, slices.Concat(defaults, settings, []string{"ADDRESS=" + m.address, "GUNICORN_CMD_ARGS=--pid pid"})...)
+		own := []string{"ADDRESS=" + m.address, "MEDIA_DATABASE=" + m.dir + "/data/media.stardust", "GUNICORN_CMD_ARGS=--pid pid"}
+		f.launch(m, slices.Concat(defaults, settings, own)...)
 		return m
 	}
 	var pods []*machine

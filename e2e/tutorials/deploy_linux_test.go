@@ -91,7 +91,7 @@ func TestMachinesOfTheLastReleaseAreUpgradedInTurnAndLoseNothing(t *testing.T) {
 	f.fillBucket()
 	for i := range f.machines {
 		m := &machine{dir: t.TempDir(), address: peertest.Address(t)}
-		script := `PYTHONPATH="$0/site:$PYTHONPATH" exec "$0/stardust" replicate --live data/media.stardust ` + f.url() +
+		script := `MEDIA_DATABASE="$PWD/data/media.stardust" PYTHONPATH="$0/site:$PYTHONPATH" exec "$0/stardust" replicate --live data/media.stardust ` + f.url() +
 			` -- gunicorn --workers 2 --pid pid --bind "$1" app`
 		m.cmd = exec.Command("sh", "-c", script, old, m.address)
 		f.launch(m)

@@ -76,6 +76,9 @@ func (r *reader) prepare(t *testing.T, page string) (commands string) {
 	if strings.Contains(page, "git merge-file") {
 		need.Ask(t, need.Git)
 	}
+	if strings.Contains(page, "&& make\n") {
+		need.Ask(t, need.Make)
+	}
 	if strings.Contains(page, "fusermount3 ") {
 		need.Ask(t, need.FUSE)
 	}

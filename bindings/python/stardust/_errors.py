@@ -6,6 +6,7 @@ import errno
 from typing import Any
 
 from ._library import CError
+from ._option_names import with_python_names
 from ._types import Report
 
 OK, INVALID_ARGUMENT, NOT_FOUND, CONFLICT, EVALUATION_FAILED = 0, 1, 2, 3, 4
@@ -21,6 +22,7 @@ class Error(OSError):
 
     It is also a FileNotFoundError, FileExistsError, IsADirectoryError, NotADirectoryError,
     PermissionError, TimeoutError or ValueError where a call of the os module would raise that.
+    Each of these classes takes the arguments of OSError, so that other libraries can rebuild an error from its message.
 
     Attributes:
         code: The cause, such as "stale_revision". It may be empty. docs/reference/errors.md lists the codes.
@@ -31,11 +33,27 @@ class Error(OSError):
         report: Details or None: the "conflicts" of an undo or merge, a transaction's failed edit, or how far a long call came.
     """
 
-    def __init__(self, error: CError, report: Report | None = None) -> None:
-        self.status: int = error.status
-        self.name: str = _NAMES[error.status] if 0 <= error.status < len(_NAMES) else "unknown"
-        self.code: str = error.code.decode()
-        self.operation: str = error.operation.decode()
+    # These values hold for an error that a program has built.
+    status: int = IO
+    name: str = _NAMES[IO]
+    code: str = ""
+    operation: str = ""
+    report: Report | None = None
+    _is_from_library = False
+
+    def __init__(self, *arguments: Any, report: Report | None = None) -> None:
+        if arguments and isinstance(arguments[0], CError):
+            self._init_from_library(arguments[0], arguments[1] if len(arguments) > 1 else report)
+        else:
+            super().__init__(*arguments)
+            self.name = _NAMES[self.status]
+
+    def _init_from_library(self, error: CError, report: Report | None) -> None:
+        self._is_from_library = True
+        self.status = error.status
+        self.name = _NAMES[error.status] if 0 <= error.status < len(_NAMES) else "unknown"
+        self.code = error.code.decode()
+        self.operation = error.operation.decode()
         message = self._without_prefix(error.message.decode("utf-8", "replace"))
         super().__init__(message)
         self.report = report
@@ -47,44 +65,46 @@ class Error(OSError):
         prefix = f"{self.operation}: {status}: " if self.operation else f"{status}: "
         if not message.startswith(prefix):
             return message
-        cause = message[len(prefix):]
+        cause = with_python_names(message[len(prefix):], self.status == INVALID_ARGUMENT and not self.code)
         is_told = self.status in (INVALID_ARGUMENT, NOT_FOUND) or self.name in cause
         return cause if is_told and not self.code else f"{cause} ({self.code or self.name})"
 
     def __str__(self) -> str:
-        return self.strerror
+        return self.strerror if self._is_from_library else super().__str__()
 
-    def __reduce__(self) -> tuple[Any, ...]:
+    def __reduce__(self) -> str | tuple[Any, ...]:
+        if not self._is_from_library:
+            return super().__reduce__()
         state = {**vars(self), "filename": self.filename}
         return _restore, (self.status, self.code, self.operation, self.strerror), state
 
 
 class NotFound(Error, FileNotFoundError):
-    pass
+    status = NOT_FOUND
 
 
 class Exists(Error, FileExistsError):
-    pass
+    status = CONFLICT
 
 
 class IsADirectory(Error, IsADirectoryError):
-    pass
+    status = INVALID_ARGUMENT
 
 
 class NotADirectory(Error, NotADirectoryError):
-    pass
+    status = INVALID_ARGUMENT
 
 
 class NotPermitted(Error, PermissionError):
-    pass
+    status = UNAVAILABLE
 
 
 class Invalid(Error, ValueError):
-    pass
+    status = INVALID_ARGUMENT
 
 
 class TimedOut(Error, TimeoutError):
-    pass
+    status = CANCELED
 
 
 class DataDroppedWarning(RuntimeWarning):

@@ -1,7 +1,8 @@
 """A database as a storage of Django, for FileField, ImageField and default_storage.
 
-    STORAGES = {"default": {"BACKEND": "stardust.django.StardustStorage", "OPTIONS": {"database": "media.stardust"}}}
+    STORAGES = {"default": {"BACKEND": "stardust.django.StardustStorage", "OPTIONS": {"database": BASE_DIR / "media.stardust"}}}
 
+Give an absolute path. With a relative one, a job that runs in another directory would create a second database there.
 Only this module needs Django.
 """
 

@@ -1,8 +1,9 @@
 """A database as a file system of fsspec, which pandas, pyarrow and DuckDB read and write.
 
-    pandas.read_parquet("stardust://sales/2026.parquet::data.stardust")
+    pandas.read_parquet("stardust://sales/2026.parquet", storage_options={"database": "/srv/data.stardust"})
     files = fsspec.filesystem("stardust", database="data.stardust", as_of="yesterday")
 
+The environment variable FSSPEC_STARDUST_DATABASE names the database for the libraries that take no options.
 Only this module needs fsspec, which finds it by the wheel's entry point.
 """
 
@@ -20,6 +21,7 @@ from typing import Any, Callable, Iterator, Sequence, cast
 
 from fsspec import AbstractFileSystem  # type: ignore[import]
 from fsspec.compression import compr  # type: ignore[import]
+from fsspec.config import conf  # type: ignore[import]
 from fsspec.core import get_compression  # type: ignore[import]
 from fsspec.implementations.local import LocalFileSystem, make_path_posix  # type: ignore[import]
 from fsspec.utils import tokenize  # type: ignore[import]
@@ -82,9 +84,11 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
             raise TypeError(f"unexpected option {unknown[0]!r}")
         if target_protocol not in (None, "file", "local"):  # fsspec gives what follows :: as fo and target_protocol
             raise invalid(f"the database must be a local file, not one in {target_protocol}://")
+        if fo is not None and database == conf.get("stardust", {}).get("database"):
+            database = None  # fsspec has added the configured default, which a URL's own database overrides
         source = fo if database is None else database
         if source is None:
-            raise invalid('name the database: stardust://PATH::FILE, or the option database="FILE"')
+            raise invalid('name the database: give the option database="FILE", or set FSSPEC_STARDUST_DATABASE before Python starts')
         if database is not None and fo is not None:
             raise invalid("the database is named twice: after :: and by the option database")
         self._database: Database | str
