@@ -24,8 +24,11 @@ func newPatchCommand(e *env) *cobra.Command {
 		Long: `Apply a merge patch (RFC 7396) to the attributes of the file or directory PATH and
 print all of them: null removes a member, objects merge, anything else replaces.
 
-PATCH is DUST or JSON; - reads it from standard input.`,
-		Example: `  stardust patch notes.stardust todo.txt '{owner ada tags [home urgent]}'
+PATCH is an object in JSON or DUST, or NAME=VALUE pairs as find --where takes them.
+In a pair, a value such as 2026, true or null is JSON, and other values are text.
+Put double quotes around a name that has spaces. - reads PATCH from standard input.`,
+		Example: `  stardust patch notes.stardust todo.txt 'owner=ada year=2026'
+  stardust patch notes.stardust todo.txt '{owner ada tags [home urgent]}'
   stardust patch notes.stardust todo.txt '{"owner": null}'`,
 		Args:    requireArguments(3, 3),
 		GroupID: groupChange,
@@ -48,8 +51,7 @@ PATCH is DUST or JSON; - reads it from standard input.`,
 	return cmd
 }
 
-// readPatch reads a patch from an argument or from standard input. Every JSON
-// text is a DUST text of the same value.
+// readPatch reads a patch from an argument or from standard input.
 func readPatch(ctx context.Context, e *env, text string) (*stardust.Document, error) {
 	if text == "-" {
 		data, err := io.ReadAll(io.LimitReader(interruptibleReader(ctx, e.In), maxPatch+1))
@@ -65,7 +67,7 @@ func readPatch(ctx context.Context, e *env, text string) (*stardust.Document, er
 	if err != nil {
 		return nil, ui.About("the patch", err)
 	}
-	return stardust.Parse(decoded, stardust.DUST)
+	return parseAttributes(e, decoded)
 }
 
 func patchNode(ctx context.Context, s *open.Session, e *env, path string, patch *stardust.Document, expected int64) error {

@@ -63,14 +63,14 @@ is stored if the command fails.
 A closed standard input is refused, since it would empty the file. Python's DEVNULL looks
 closed too. To store an empty file, redirect with </dev/null.`,
 		Example: `  stardust put notes.stardust todo.txt /
-  stardust put notes.stardust bill.pdf / --attributes '{"owner": "ada", "year": 2026}'
+  stardust put notes.stardust bill.pdf / --attributes 'owner=ada year=2026'
   stardust put notes.stardust draft.md outline.md essays/2026/ -p
   tar c src | stardust put notes.stardust - backups/src.tar -p
   stardust put notes.stardust backups/shop.sql -p --from-command -- pg_dump shop`,
 		Args:    requireArguments(2, -1),
 		GroupID: groupTransfer,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			err := p.parseAttributes()
+			err := p.parseAttributes(e)
 			if err != nil {
 				return ui.Usagef("--attributes: %s", ui.Explain(err))
 			}
@@ -91,7 +91,7 @@ closed too. To store an empty file, redirect with </dev/null.`,
 	cmd.Flags().BoolVar(&p.keep, "keep", false, "refuse to replace an existing file")
 	cmd.Flags().BoolVar(&p.command, "from-command", false, "store the output of the command after --, unless it fails")
 	cmd.Flags().BoolVar(&p.symlinks, "no-dereference", false, "store symbolic links as links instead of following them")
-	cmd.Flags().StringVar(&p.attributesText, "attributes", "", "set these attributes in the same commit, as an object in JSON or DUST")
+	cmd.Flags().StringVar(&p.attributesText, "attributes", "", "set these attributes in the same commit, as NAME=VALUE pairs or an object in JSON or DUST (see stardust patch)")
 	addPreserveFlag(cmd, &p.preserve, "store")
 	p.job.addFlags(cmd)
 	addJSONFlag(cmd, &p.json)
@@ -99,11 +99,11 @@ closed too. To store an empty file, redirect with </dev/null.`,
 }
 
 // parseAttributes sets p.attributes from the flag.
-func (p *putFlags) parseAttributes() (err error) {
+func (p *putFlags) parseAttributes(e *env) (err error) {
 	if p.attributesText == "" {
 		return nil
 	}
-	p.attributes, err = stardust.Parse([]byte(p.attributesText), stardust.DUST)
+	p.attributes, err = parseAttributes(e, []byte(p.attributesText))
 	return err
 }
 

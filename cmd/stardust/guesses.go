@@ -15,6 +15,9 @@ import (
 
 // This file answers the commands, flags and patterns that users know from the manual's verbs, from git, from the
 // shell and from other backup programs. An answer names our way, and runs nothing.
+//
+// Do not extend the tables: people rarely repeat each other's guesses. A usage error prints the command's examples, so
+// improve those instead.
 
 // guess is some words that mean one thing, separated by spaces, and the way to do that here.
 type guess struct{ words, way string }

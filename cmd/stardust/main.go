@@ -23,6 +23,8 @@ import (
 	"time"
 	_ "time/tzdata" // a small image has no zone files, and retention counts days in the zone of TZ
 
+	"github.com/spf13/cobra"
+
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
@@ -70,9 +72,17 @@ func run(ctx context.Context, e *env, args []string) int {
 	complaint := ui.Complaint(code, err) + patternAdvice(command, err)
 	fmt.Fprintf(e.Err, "%s: %s\n", command.CommandPath(), ui.Printable(redact.Text(withoutSecretKeys(complaint))))
 	if code == ui.ExitUsage {
-		fmt.Fprintf(e.Err, "Run '%s --help' to see how it is used.\n", command.CommandPath())
+		printUsageHelp(e, command)
 	}
 	return code
+}
+
+// printUsageHelp follows a usage error with the command's examples, and the way to its help.
+func printUsageHelp(e *env, command *cobra.Command) {
+	if command.HasExample() {
+		fmt.Fprintf(e.Err, "Examples:\n%s\n", command.Example)
+	}
+	fmt.Fprintf(e.Err, "Run '%s --help' to see how it is used.\n", command.CommandPath())
 }
 
 // withoutSecretKeys hides age's secret keys in a message. One that was given in place of a
