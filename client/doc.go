@@ -1,5 +1,5 @@
 // Package client speaks to a Stardust server: the interface under /v1 that
-// docs/serve.md describes, in Go values.
+// docs/reference/http.md describes, in Go values.
 //
 // There are three nouns. A [Client] holds a server's address and the caller's
 // credentials; its methods on paths are what most programs want. [Client.Objects] are

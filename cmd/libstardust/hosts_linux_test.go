@@ -100,7 +100,7 @@ func runUnderSignals(t *testing.T, pythonPath, program string, arguments ...stri
 func TestAFrozenDiskStopsNeitherNodesLoopNorPythonsTimeout(t *testing.T) {
 	need.Ask(t, need.Ext4, need.Koffi)
 	t.Parallel()
-	// Go's collector stops all calls while a goroutine waits in a page fault, as docs/limits.md says.
+	// Go's collector stops all calls while a goroutine waits in a page fault, as docs/backups.md says.
 	env := append(forBindings(t, ""), "GOGC=off")
 	image, disk := filepath.Join(need.FastDir(t), "image"), t.TempDir()
 	run(t, "mkfs.ext4", "-q", image, "64M")

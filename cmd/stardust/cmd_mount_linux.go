@@ -40,7 +40,7 @@ writes become one commit when it closes the file or calls fsync. Every revision 
 available read-only, for example at DIR/.stardust/118.
 
 With --read-only or --at, others can write to the database, and it can be mounted
-more than once. See docs/serve.md for differences from other file systems.`,
+more than once. See docs/mount.md for differences from other file systems.`,
 		Example: `  stardust mount work.stardust ~/work
   stardust mount work.stardust /mnt/then --at 118`,
 		Args:    requireArguments(2, 2),

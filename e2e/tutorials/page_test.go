@@ -68,7 +68,8 @@ func consoleSteps(code string, line int) (all []step) {
 // shellSteps returns the lines of a block that shows no output. A server goes on in the background.
 // The lines that install Stardust are left out.
 func shellSteps(code string, line int) (all []step) {
-	for i, command := range strings.Split(strings.TrimSpace(code), "\n") {
+	joined := strings.ReplaceAll(strings.TrimSpace(code), "\\\n", "")
+	for i, command := range strings.Split(joined, "\n") {
 		if installs.MatchString(command) {
 			continue
 		}
