@@ -26,7 +26,7 @@ const maxSearchTime = 10 * time.Second
 func conditionParams(more ...*huma.Param) []*huma.Param {
 	text := &huma.Schema{Type: "string"}
 	return append([]*huma.Param{
-		pathParam(), atParam(), zoneParam(),
+		pathParam(), atParam(), zoneParam(), looseAccentsParam(),
 		queryParam("name", text, "A part of the name, or a pattern with * or ? for all of it, such as *.jpg. "+
 			"Upper and lower case are the same, as are composed and decomposed accents."),
 		queryParam("words", &huma.Schema{Type: "array", Items: text}, "A text that the name must contain, or else a text or a number in an attribute "+
@@ -38,6 +38,11 @@ func conditionParams(more ...*huma.Param) []*huma.Param {
 
 func zoneParam() *huma.Param {
 	return queryParam("zone", &huma.Schema{Type: "string"}, "The time zone of typed conditions, such as Europe/Berlin; the default is the server's.")
+}
+
+func looseAccentsParam() *huma.Param {
+	return queryParam("looseAccents", &huma.Schema{Type: "boolean"}, "Treat accents as the page does: words and suggestions ignore them, "+
+		"and = and != in a typed condition accept an accent whether it is composed or decomposed.")
 }
 
 // zoneNamed returns the time zone that a request names, or the server's for an empty name.
@@ -87,7 +92,7 @@ func (h *Handler) parseQuery(r *http.Request) (*queryRequest, error) {
 	o := stardust.FindOptions{Where: values["where"], Kind: values.Get("kind"), OrderBy: values.Get("orderBy"), After: values.Get("after")}
 	o.FrontEnd.NamePart, o.FrontEnd.Zone, o.FrontEnd.OmitTop = values.Get("name"), zone, true
 	o.FrontEnd.Root = grant.From(ctx).Path("")
-	o.FrontEnd.Words, o.FrontEnd.WordScope = values["words"], wordScopeOf(ctx)
+	o.FrontEnd.Words, o.FrontEnd.WordScope, o.FrontEnd.LooseAccents = values["words"], wordScopeOf(ctx), boolParam(r, "looseAccents")
 	parsed, err := parseAllowedQuery(ctx, &o)
 	if err != nil {
 		return nil, err

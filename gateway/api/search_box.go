@@ -46,7 +46,7 @@ type suggestion struct {
 
 func (h *Handler) addSearchBoxRoutes() {
 	parameters := []*huma.Param{
-		pathParam(), atParam(), zoneParam(), queryParam("text", &huma.Schema{Type: "string"}, "What a person has typed."),
+		pathParam(), atParam(), zoneParam(), looseAccentsParam(), queryParam("text", &huma.Schema{Type: "string"}, "What a person has typed."),
 		queryParam("asWords", &huma.Schema{Type: "boolean"}, "Read the text as the page does: what is no condition is words rather than a name, and conditions find only files."),
 	}
 	h.addRawRoute(huma.Operation{

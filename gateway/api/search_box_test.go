@@ -33,11 +33,11 @@ func searchAsThePage(t *testing.T, base, text string) string {
 		Where, Words, Missing []string
 		Name, Kind            string
 	}
-	refusal := getJSON(t, base+"/v1/conditions/", url.Values{"text": {text}, "asWords": {"true"}}, &reading)
+	refusal := getJSON(t, base+"/v1/conditions/", url.Values{"text": {text}, "asWords": {"true"}, "looseAccents": {"true"}}, &reading)
 	if refusal != "" {
 		return refusal
 	}
-	query := url.Values{"where": reading.Where, "words": reading.Words, "name": {reading.Name}}
+	query := url.Values{"where": reading.Where, "words": reading.Words, "name": {reading.Name}, "looseAccents": {"true"}}
 	if reading.Kind != "" {
 		query.Set("kind", reading.Kind)
 	}
@@ -114,6 +114,41 @@ func TestThePagesBoxFindsWordsBesideConditions(t *testing.T) {
 	putWithAttributes(t, db, "e=mc2", `title physics`)
 	check()
 	expectAnswer(t, base, fmt.Sprint("count/?words=allianz&at=", past.Revision()), http.StatusOK, `"count":3,`)
+}
+
+func TestThePagesBoxIgnoresAccentsAndProgramsDoNot(t *testing.T) {
+	db := openDB(t)
+	putWithAttributes(t, db, "Café.pdf", `city "Zürich"`)
+	putWithAttributes(t, db, "Mu\u0308ller.pdf", `city "Zu\u0308rich" labels ["Αθήνα"]`)
+	putWithAttributes(t, db, "scan", `city Oslo text "`+strings.Repeat(`a line\n`, 1000)+`\"Łódź\"" note "naive"`)
+	base := serve(t, api.New(db, nil), &grant.Grant{})
+	const cafe, muller = "/Café.pdf", "/Mu\u0308ller.pdf"
+	check := func() {
+		for text, want := range map[string]string{
+			`cafe`: cafe, `muller`: muller, `müller`: muller, `mull*.pdf`: muller, `zurich`: cafe + " " + muller, `αθηνα`: muller,
+			`lodz`: "/scan", `naïve`: "/scan", `mueller`: "", `city=Zürich`: cafe + " " + muller, "city!='Zu\u0308rich'": "/scan",
+		} {
+			got := searchAsThePage(t, base, text)
+			if got != want {
+				t.Errorf("%s finds %s; want %s", text, got, want)
+			}
+		}
+		for query, count := range map[string]int{
+			`words=cafe`: 0, `words=café`: 1, `name=cafe`: 0, `where=city=Zürich`: 1, `looseAccents=true&where={"city":{"$icontains":"zurich"}}`: 0,
+		} {
+			expectAnswer(t, base, "count/?"+query, http.StatusOK, fmt.Sprintf(`"count":%d,`, count))
+		}
+	}
+	check()
+	expectAnswer(t, base, "suggestions/?looseAccents=true&text=αθηνα", http.StatusOK, `"value":"Αθήνα"`)
+
+	nodes := make([]stardust.NewNode, 2000) // among which a search scans the tables for its words
+	for i := range nodes {
+		nodes[i].Name = fmt.Sprint(i)
+	}
+	_, err := db.Tree().Create(nodes...)
+	kit.Must(t, err)
+	check()
 }
 
 func TestPunctuationInTheBoxIsNoPartOfAValue(t *testing.T) {

@@ -112,6 +112,8 @@ export interface FindOptions {
   name?: string;
   /** Texts that must each be in the name or in an attribute, in any case. */
   words?: string[];
+  /** Words ignore accents, and = and != in where accept an accent whether it is composed or decomposed. */
+  looseAccents?: boolean;
   kind?: 'file' | 'directory' | 'symlink';
   /** An attribute, $name, $size or $modified, with - in front for the reverse. */
   orderBy?: string;
@@ -122,7 +124,7 @@ export interface FindOptions {
   signal?: AbortSignal;
 }
 
-export type SearchBoxOptions = Pick<FindOptions, 'at' | 'zone' | 'signal'> & {
+export type SearchBoxOptions = Pick<FindOptions, 'at' | 'zone' | 'looseAccents' | 'signal'> & {
   /** What is no condition is words rather than a name, and conditions find only files. */
   asWords?: boolean;
 };
@@ -481,12 +483,12 @@ function defined(name: string, value: unknown): unknown {
   return finite(name, value);
 }
 
-function queryOf(filter: Filter | undefined, { where, name, words, kind, zone, at }: FindOptions): Query {
-  return { where: [JSON.stringify(filter ?? {}, defined), ...where ?? []], name, words, kind, zone, at };
+function queryOf(filter: Filter | undefined, { where, name, words, looseAccents, kind, zone, at }: FindOptions): Query {
+  return { where: [JSON.stringify(filter ?? {}, defined), ...where ?? []], name, words, looseAccents, kind, zone, at };
 }
 
-function searchBoxQuery(text: string, { at, zone, asWords }: SearchBoxOptions): Query {
-  return { text, at, zone, asWords };
+function searchBoxQuery(text: string, { at, zone, asWords, looseAccents }: SearchBoxOptions): Query {
+  return { text, at, zone, asWords, looseAccents };
 }
 
 function attributesText(options: WriteOptions): string | undefined {

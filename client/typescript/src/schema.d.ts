@@ -2281,6 +2281,8 @@ export interface operations {
                 at?: number | string;
                 /** @description The time zone of typed conditions, such as Europe/Berlin; the default is the server's. */
                 zone?: string;
+                /** @description Treat accents as the page does: words and suggestions ignore them, and = and != in a typed condition accept an accent whether it is composed or decomposed. */
+                looseAccents?: boolean;
                 /** @description What a person has typed. */
                 text?: string;
                 /** @description Read the text as the page does: what is no condition is words rather than a name, and conditions find only files. */
@@ -2391,6 +2393,8 @@ export interface operations {
                 at?: number | string;
                 /** @description The time zone of typed conditions, such as Europe/Berlin; the default is the server's. */
                 zone?: string;
+                /** @description Treat accents as the page does: words and suggestions ignore them, and = and != in a typed condition accept an accent whether it is composed or decomposed. */
+                looseAccents?: boolean;
                 /** @description A part of the name, or a pattern with * or ? for all of it, such as *.jpg. Upper and lower case are the same, as are composed and decomposed accents. */
                 name?: string;
                 /** @description A text that the name must contain, or else a text or a number in an attribute that the account may read. It is compared as name is. It may be repeated, and each is required. */
@@ -2520,6 +2524,8 @@ export interface operations {
                 at?: number | string;
                 /** @description The time zone of typed conditions, such as Europe/Berlin; the default is the server's. */
                 zone?: string;
+                /** @description Treat accents as the page does: words and suggestions ignore them, and = and != in a typed condition accept an accent whether it is composed or decomposed. */
+                looseAccents?: boolean;
                 /** @description A part of the name, or a pattern with * or ? for all of it, such as *.jpg. Upper and lower case are the same, as are composed and decomposed accents. */
                 name?: string;
                 /** @description A text that the name must contain, or else a text or a number in an attribute that the account may read. It is compared as name is. It may be repeated, and each is required. */
@@ -3786,6 +3792,8 @@ export interface operations {
                 at?: number | string;
                 /** @description The time zone of typed conditions, such as Europe/Berlin; the default is the server's. */
                 zone?: string;
+                /** @description Treat accents as the page does: words and suggestions ignore them, and = and != in a typed condition accept an accent whether it is composed or decomposed. */
+                looseAccents?: boolean;
                 /** @description A part of the name, or a pattern with * or ? for all of it, such as *.jpg. Upper and lower case are the same, as are composed and decomposed accents. */
                 name?: string;
                 /** @description A text that the name must contain, or else a text or a number in an attribute that the account may read. It is compared as name is. It may be repeated, and each is required. */
@@ -4038,6 +4046,8 @@ export interface operations {
                 at?: number | string;
                 /** @description The time zone of typed conditions, such as Europe/Berlin; the default is the server's. */
                 zone?: string;
+                /** @description Treat accents as the page does: words and suggestions ignore them, and = and != in a typed condition accept an accent whether it is composed or decomposed. */
+                looseAccents?: boolean;
                 /** @description What a person has typed. */
                 text?: string;
                 /** @description Read the text as the page does: what is no condition is words rather than a name, and conditions find only files. */

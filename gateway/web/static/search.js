@@ -19,11 +19,11 @@ export let zone = Intl.DateTimeFormat().resolvedOptions().timeZone;
 /** @param {import('./state.js').Place} place @param {AbortSignal} signal */
 async function conditionsOf({ path, query, at }, signal) {
   try {
-    return await client.conditions(path, query, { at, zone, asWords: true, signal });
+    return await client.conditions(path, query, { at, zone, asWords: true, looseAccents: true, signal });
   } catch (error) {
     if (!(error instanceof Problem) || !error.message.includes('is not a time zone')) throw error;
     zone = ''; // the server does not know the browser's
-    return client.conditions(path, query, { at, asWords: true, signal });
+    return client.conditions(path, query, { at, asWords: true, looseAccents: true, signal });
   }
 }
 
@@ -82,7 +82,7 @@ export async function search(place, order, part, byAttribute) {
   const { offset, signal } = part;
   const reading = await conditionsOf(place, signal);
   const { attributes: columns, revision } = reading;
-  const query = { where: reading.where, name: reading.name, words: reading.words, kind: reading.kind, zone, at: revision };
+  const query = { where: reading.where, name: reading.name, words: reading.words, looseAccents: true, kind: reading.kind, zone, at: revision };
   const chosen = byAttribute && columns.includes(byAttribute.attribute) ? byAttribute : null;
   const orderBy = `${(chosen ?? order).descending ? '-' : ''}${chosen?.attribute ?? fields[order.sort]}`;
   const matches = new Matches(place, { ...query, orderBy, select: [...columns, ...labelsToSelect()] }, columns);

@@ -38,7 +38,7 @@ async function suggest() {
   await new Promise(resolve => setTimeout(resolve, typingPause));
   if (signal.aborted) return;
   const typed = field('query').value.trim();
-  const found = await client.suggestions(place.path, typed, { at: place.at, zone, asWords: true, signal }).catch(() => []); // the search itself says what is wrong
+  const found = await client.suggestions(place.path, typed, { at: place.at, zone, asWords: true, looseAccents: true, signal }).catch(() => []); // the search itself says what is wrong
   if (!signal.aborted) show(found.filter(({ text }) => text !== typed));
 }
 

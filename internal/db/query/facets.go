@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/stardustdb/stardust/internal/base/dust"
-	"github.com/stardustdb/stardust/internal/base/spelling"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 	"github.com/stardustdb/stardust/internal/storage/valuekey"
@@ -151,7 +150,7 @@ func (s *Search) firstWanted(ctx context.Context, attribute string, values []*va
 	if s.query.options.FrontEnd.ValuePart == "" {
 		return slices.Delete(values, min(len(values), limit), len(values)), nil
 	}
-	part := spelling.NewPart(s.query.options.FrontEnd.ValuePart)
+	part := s.query.options.FrontEnd.newPart(s.query.options.FrontEnd.ValuePart)
 	for i := 0; i < len(values) && len(wanted) < limit; i++ {
 		value, err := values[i].value(s.tree, attribute)
 		if err := cmp.Or(err, ctx.Err()); err != nil {

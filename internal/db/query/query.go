@@ -10,6 +10,7 @@ import (
 
 	"github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/internal/base/dust"
+	"github.com/stardustdb/stardust/internal/base/spelling"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 	"github.com/stardustdb/stardust/internal/storage/digest"
@@ -43,6 +44,9 @@ type FrontEndOptions struct {
 	WordScope WordScope
 	// ValuePart selects the facets whose values contain it, in any case.
 	ValuePart string
+	// LooseAccents makes Words and ValuePart ignore accents. It also makes = and != in a typed condition accept both
+	// spellings of an accent, which a person cannot tell apart.
+	LooseAccents bool
 	// OmitTop leaves out the searched node itself.
 	OmitTop bool
 	// OmitModified saves reading the times of the matches.
@@ -61,6 +65,14 @@ func (o *Options) needsFile() bool {
 // testsContent reports whether an option needs a file's size or digest.
 func (o *Options) testsContent() bool { return o.MinSize != nil || o.MaxSize != nil || o.Digest != "" }
 
+// newPart prepares a word or a ValuePart for searching.
+func (o *FrontEndOptions) newPart(text string) spelling.Part {
+	if o.LooseAccents {
+		return spelling.NewLoosePart(text)
+	}
+	return spelling.NewPart(text)
+}
+
 // conditions returns the options without those that only say which part of the matches is returned, and how. So a new
 // option counts as a condition unless it is named here.
 func (o *Options) conditions() Options {
@@ -73,7 +85,7 @@ func (o *Options) conditions() Options {
 // testsNodes reports whether an option needs a node's row to decide whether the node matches.
 func (o *Options) testsNodes() bool {
 	c := o.conditions()
-	c.Where, c.FrontEnd.Zone, c.FrontEnd.OmitTop, c.FrontEnd.WordScope = nil, nil, false, InNames
+	c.Where, c.FrontEnd.Zone, c.FrontEnd.OmitTop, c.FrontEnd.WordScope, c.FrontEnd.LooseAccents = nil, nil, false, InNames, false
 	return !reflect.ValueOf(c).IsZero()
 }
 
@@ -130,7 +142,7 @@ func New(document dust.Value, o Options, now time.Time) (*Query, error) {
 		q.selected[name] = true
 	}
 	for _, text := range o.FrontEnd.Words {
-		q.words = append(q.words, newWord(text))
+		q.words = append(q.words, newWord(text, &o.FrontEnd))
 	}
 	q.path, q.nameLike = newPattern(q.options.Path, false), q.options.nameLike()
 	err := cmp.Or(q.checkOptions(), q.parseConditions(document, now.In(cmp.Or(o.FrontEnd.Zone, time.Local))))
@@ -172,7 +184,7 @@ func (q *Query) checkOptions() error {
 
 // parseConditions fills q.filter from the filter document, the typed conditions and the kind.
 func (q *Query) parseConditions(document dust.Value, now time.Time) error {
-	p := typedParser{now: now}
+	p := typedParser{now: now, acceptsBothSpellings: q.options.FrontEnd.LooseAccents}
 	add := func(f filter, err error) error {
 		q.filter.add(f)
 		return cmp.Or(err, f.checkNames())

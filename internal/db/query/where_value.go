@@ -8,6 +8,8 @@ import (
 	"time"
 	"unicode"
 
+	"golang.org/x/text/unicode/norm"
+
 	"github.com/stardustdb/stardust/internal/base/dust"
 	"github.com/stardustdb/stardust/internal/base/parse"
 	"github.com/stardustdb/stardust/internal/db/tree"
@@ -53,6 +55,9 @@ func (p *typedParser) convert(c typedComparison) (filter, error) {
 	}
 	if isQuoted && errJSON != nil && c.isEquality() { // quotes other than JSON's may belong to the text
 		t.acceptKeys(c.keys(valuekey.OfText(c.value))...)
+	}
+	if p.acceptsBothSpellings && c.isEquality() && t.scalars.Contains(valuekey.OfText(text)) {
+		t.acceptKeys(slices.Concat(onlyText(norm.NFC.String(text)), onlyText(norm.NFD.String(text)))...)
 	}
 	year, errYear := time.ParseInLocation("2006", c.value, p.now.Location())
 	if errYear == nil {

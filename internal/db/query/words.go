@@ -38,15 +38,22 @@ func (s WordScope) includes(attribute string) bool {
 
 // word is one of [FrontEndOptions.Words].
 type word struct {
+	text    string
 	part    spelling.Part
 	pattern *pattern // for a name; nil unless the word has a * or a ?
 	like    string   // a pattern of SQL's LIKE that every text with the word fits
+	// ignoresAccents limits like to the texts in ASCII, since any letter of another text may have an accent.
+	ignoresAccents bool
 }
 
-func newWord(text string) word {
+func newWord(text string, o *FrontEndOptions) word {
+	part := o.newPart(text)
+	if o.LooseAccents {
+		text = spelling.WithoutAccents(text)
+	}
 	like := "%" + likeOf(text+"*")
 	like = strings.ReplaceAll(like, "s", "_") // a Part also finds the long s, which LIKE does not
-	w := word{part: spelling.NewPart(text), like: like}
+	w := word{text: text, part: part, like: like, ignoresAccents: o.LooseAccents}
 	if strings.ContainsAny(text, "*?") {
 		w.pattern = new(newPattern(patternOfPart(text), true))
 	}
@@ -54,6 +61,9 @@ func newWord(text string) word {
 }
 
 func (w *word) isInName(name string) bool {
+	if w.ignoresAccents && w.pattern != nil {
+		name = spelling.WithoutAccents(name)
+	}
 	return w.part.IsIn(name) || w.pattern != nil && w.pattern.matches(name)
 }
 
@@ -111,7 +121,8 @@ func (wordList) cost(s *Search, _ int64) (int64, error) {
 }
 
 func (l wordList) read(s *Search, into *entitySet) (bool, error) {
-	err := s.tree.scanNodes(&catalog.NodeScan{NameLike: l.like, MaxSize: math.MaxInt64}, func(n *catalog.ScannedNode) error {
+	scan := &catalog.NodeScan{NameLike: l.like, KeepsNonASCII: l.ignoresAccents, MaxSize: math.MaxInt64}
+	err := s.tree.scanNodes(scan, func(n *catalog.ScannedNode) error {
 		if l.isInName(n.Name) || s.tree.isEdited(n.Entity) { // the tables lack the attributes of an edited node
 			into.add(n.Entity)
 		}
@@ -126,10 +137,14 @@ func (l wordList) read(s *Search, into *entitySet) (bool, error) {
 			into.add(entity)
 		}
 	}
+	mayBeIn := func([]byte) bool { return true }
+	if l.ignoresAccents {
+		mayBeIn = spelling.NewPrefilter(l.text).MayBeIn
+	}
 	var bad error
-	err = s.tree.tables.ScanAttributes(l.like, func(entity int64, name string, value []byte) bool {
+	err = s.tree.tables.ScanAttributes(l.like, l.ignoresAccents, func(entity int64, name string, value []byte) bool {
 		s.tree.work++
-		if scope.includes(name) && !s.sieve.rejects(entity) {
+		if scope.includes(name) && !s.sieve.rejects(entity) && mayBeIn(value) {
 			bad = withParsed(entity, name, value, addIfFound)
 		}
 		return bad == nil

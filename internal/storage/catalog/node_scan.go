@@ -19,6 +19,8 @@ import (
 type NodeScan struct {
 	// NameLike, if not empty, is a pattern of SQL's LIKE.
 	NameLike string
+	// KeepsNonASCII applies NameLike only to the names in ASCII.
+	KeepsNonASCII bool
 	// MinName and MaxName, if not empty, bound the names by their bytes.
 	MinName, MaxName string
 	// ChangedAfter omits the nodes of this revision and of earlier ones.
@@ -60,9 +62,19 @@ func (o *NodeScan) sql(table string) string {
 	where(o.ChangedAfter > 0, `n.revision > ?4`)
 	where(o.MinName != "", `n.name >= ?5`)
 	where(o.MaxName != "", `n.name <= ?6`)
-	where(o.NameLike != "", `CAST(n.name AS TEXT) LIKE CAST(?7 AS TEXT)`)
+	where(o.NameLike != "", fitsLike(`n.name`, `?7`, o.KeepsNonASCII))
 	return `SELECT ` + position + `, n.entity, n.parent, n.revision, n.name, n.payload IS NOT NULL, ` + size + `, ` + metadata +
 		` FROM ` + from + `n.revision <= ?8 AND ` + position + ` >= ?9 ORDER BY ` + position
+}
+
+// fitsLike returns the SQL condition that a blob fits a pattern of LIKE or, with keepsNonASCII, is not all ASCII.
+func fitsLike(blob, pattern string, keepsNonASCII bool) string {
+	text := `CAST(` + blob + ` AS TEXT)`
+	fits := text + ` LIKE CAST(` + pattern + ` AS TEXT)`
+	if keepsNonASCII { // such a text has fewer characters than bytes
+		return `(length(` + text + `) < length(` + blob + `) OR ` + fits + `)`
+	}
+	return fits
 }
 
 // shortLogBytes is the most of the transaction log that a scan of the past reads.
@@ -135,11 +147,12 @@ func (v *View) scanTable(table string, o *NodeScan, fn func(*ScannedNode) error)
 }
 
 // ScanAttributes calls fn with each attribute of each node, in no particular order, until fn returns false. It may omit
-// file metadata, and each value whose JSON has no escape and does not fit like, a pattern of SQL's LIKE. A value is
-// compact JSON, and is valid only during the call. The rows are not verified.
-func (v *View) ScanAttributes(like string, fn func(entity int64, name string, value []byte) bool) error {
+// file metadata, and each value whose JSON has no escape and does not fit like, a pattern of SQL's LIKE. With
+// keepsNonASCII, like applies only to the values in ASCII. A value is compact JSON, and is valid only during the call.
+// The rows are not verified.
+func (v *View) ScanAttributes(like string, keepsNonASCII bool, fn func(entity int64, name string, value []byte) bool) error {
 	// The byte 5c is a backslash. A value in a short form begins with a byte below 20.
-	const mayFit = `(CAST(value AS TEXT) LIKE CAST(?3 AS TEXT) OR instr(value, x'5c') OR value < x'20')`
+	mayFit := `(` + fitsLike(`value`, `?3`, keepsNonASCII) + ` OR instr(value, x'5c') OR value < x'20')`
 	var value []byte
 	return v.conn.query(`SELECT entity, name, value FROM attribute NOT INDEXED WHERE name <> ?1 AND `+mayFit+` AND entity <> 0`+heldThen,
 		func(s *sqlite3.Stmt) (bool, error) {
