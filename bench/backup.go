@@ -142,7 +142,7 @@ func (r *backupRun) phase(phase backupPhase) error {
 	cpu := func(i int) float64 { return median(took[i].cpu) }
 	r.compare(phase.name+", time of the fastest peer", phase.bar, "%.2f s", wall)
 	r.compare(phase.name+", CPU of the peer that takes least", 0, "%.2f s", cpu)
-	r.b.figures.line(r.cells(phase.name, "s (of CPU)", func(i int) string { return fmt.Sprintf("%.2f (%.2f)", wall(i), cpu(i)) })...)
+	r.b.figures.line(r.cells(phase.name, "seconds (CPU seconds)", func(i int) string { return fmt.Sprintf("%.2f (%.2f)", wall(i), cpu(i)) })...)
 	return nil
 }
 

@@ -65,17 +65,17 @@ func lakeQueries(b *bench) error {
 		return err
 	}
 	defer func() { _ = closeSidecar() }() // its directory is removed
-	queries := [][2]string{{"Polars, the table", "delta"}, {"Polars, its Parquet files", "parquet"}}
+	queries := [][2]string{{"Polars reads the Delta table", "delta"}, {"Polars reads the Parquet files directly", "parquet"}}
 	if os.Getenv("DUCKDB_HTTPFS") != "" {
-		queries = append(queries, [2]string{"DuckDB, its Parquet files", "duckdb"})
+		queries = append(queries, [2]string{"DuckDB reads the Parquet files directly", "duckdb"})
 	}
-	b.figures.begin("ms for a query; requests; those for data", "sidecar", "direct")
+	b.figures.begin("ms for a query", "sidecar", "direct")
 	for _, query := range queries {
 		var counts [2]string
 		queryStep := func(i int, endpoint string) step {
 			return step{work: func() error {
 				_, err := worker.Do(query[1], slatenode.Args{"endpoint": endpoint})
-				counts[i] = fmt.Sprintf("%d; %d", requests.Swap(0), ofData.Swap(0))
+				counts[i] = fmt.Sprintf("%d requests, %d of them for data", requests.Swap(0), ofData.Swap(0))
 				return err
 			}}
 		}
@@ -86,7 +86,7 @@ func lakeQueries(b *bench) error {
 		if err != nil {
 			return err
 		}
-		cell := func(i int) string { return fmt.Sprintf("%.0f; %s", median(took[i].wall)*1e3, counts[i]) }
+		cell := func(i int) string { return fmt.Sprintf("%.0f (%s)", median(took[i].wall)*1e3, counts[i]) }
 		b.figures.line(query[0], cell(0), cell(1))
 		b.add(row{what: query[0] + ", direct time", ratio: median(took[0].wall) / median(took[1].wall), bar: 0.5, atMost: true})
 	}

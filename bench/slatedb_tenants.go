@@ -27,12 +27,12 @@ func slateTenants(b *bench) error {
 	if err != nil {
 		return err
 	}
-	cell := func(t traffic) string { return fmt.Sprintf("%d; %.1f", t.requests, float64(t.bytes)/1e6) }
-	b.figures.begin("requests to the bucket; MB", "sidecar", "direct")
+	cell := func(t traffic) string { return fmt.Sprintf("%d requests, %.1f MB", t.requests, float64(t.bytes)/1e6) }
+	b.figures.begin("traffic to the bucket", "sidecar", "direct")
 	b.figures.line("the whole run", cell(ours.all), cell(direct.all))
-	b.figures.line("its reads of SSTs", cell(ours.reads), cell(direct.reads))
-	b.figures.line("those of a settled hot set", cell(ours.settled), cell(direct.settled))
-	b.figures.line("those of 1,000 skewed gets", cell(ours.skewed), cell(direct.skewed))
+	b.figures.line("all reads of SSTs", cell(ours.reads), cell(direct.reads))
+	b.figures.line("reads of SSTs while the busy databases stay the same", cell(ours.settled), cell(direct.settled))
+	b.figures.line("reads of SSTs for the last 1,000 gets", cell(ours.skewed), cell(direct.skewed))
 	b.add(row{what: "skewed gets, SST reads of direct", ratio: float64(ours.skewed.requests) / float64(direct.skewed.requests), bar: 0.35, atMost: true})
 	b.add(row{what: "a settled hot set, SST reads of direct", ratio: float64(ours.settled.requests) / float64(direct.settled.requests), bar: 0.05, atMost: true})
 	return nil

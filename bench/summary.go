@@ -40,14 +40,14 @@ func headlines() []headline {
 		{"Restore Go's source tree", "Go's source tree", "restore", 1, "stardust", backups, ""},
 		{"Write a 64 MiB file", files, "64 MiB: put", us, "Stardust", sqlite, ""},
 		{"Read a 1 KB file again", files, "1 KB: read again", us, "Stardust", sqlite, ""},
-		{"Repeated search with facets", queries, "the library's page, after two writes", us, "Stardust", sqlite, ""},
-		{"Polars query through the mirror", "ms for a query; requests; those for data", "Polars, its Parquet files", ms, "sidecar", []string{"direct"}, "bucket"},
+		{"Repeated search with facets", queries, "a search page with facets, after two writes", us, "Stardust", sqlite, ""},
+		{"Polars query through the mirror", "ms for a query", "Polars reads the Parquet files directly", ms, "sidecar", []string{"direct"}, "bucket"},
 		{"SlateDB get, with the Rust crate", rows, "get, one caller", us, "with the crate", slate, ""},
 		{"Write a 1 KB file durably", files, "1 KB: put", us, "Stardust", sqlite, ""},
 		{"Run a small transaction", files, "1 KB: transaction", us, "Stardust", sqlite, ""},
 		{"Read a 1 KB file the first time", files, "1 KB: read, the first time", us, "Stardust", sqlite, ""},
-		{"First search with facets", queries, "the library's page, the first time", us, "Stardust", sqlite, ""},
-		{"Find a rare label", queries, "a rare label", us, "Stardust", sqlite, ""},
+		{"First search with facets", queries, "a search page with facets, the first time", us, "Stardust", sqlite, ""},
+		{"Find a rare label", queries, "files with a rare label", us, "Stardust", sqlite, ""},
 		{"SlateDB get, over HTTP", rows, "get, one caller", us, "sidecar alone", slate, ""},
 	}
 }

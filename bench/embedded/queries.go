@@ -209,31 +209,31 @@ func (c *corpus) queryRows() []queryRow {
 		return query{Filter: f{"labels": fmt.Sprint("label", k)}, sql: fmt.Sprintf(`JOIN label USING(id) WHERE label = 'label%d'`+byPath, k)}
 	}
 	return []queryRow{
-		{"an owner", noSlower, ask(10, owner)},
-		{"an owner again", noSlower, same(50, owner(7))},
-		{"the newest 50", noSlower, same(50, query{Options: o{OrderBy: "-created", Limit: 50}, sql: newest})},
-		{"the newest 50 of a team", noSlower, first(ask(1, func(k int) query {
+		{"files of one owner", noSlower, ask(10, owner)},
+		{"the same owner again", noSlower, same(50, owner(7))},
+		{"the 50 newest files", noSlower, same(50, query{Options: o{OrderBy: "-created", Limit: 50}, sql: newest})},
+		{"the 50 newest files of one team", noSlower, first(ask(1, func(k int) query {
 			return query{Filter: f{"team": k % 20}, Options: o{OrderBy: "-created", Limit: 50}, sql: fmt.Sprint(`WHERE +team = `, k%20, newest)}
 		}))},
-		{"a status in one folder", noSlower, ask(10, func(k int) query {
+		{"files with a given status in one folder", noSlower, ask(10, func(k int) query {
 			folder := fmt.Sprintf("/docs/%03d", k%(c.files/filesPerFolder))
 			return query{Path: folder, Filter: f{"status": 3}, sql: fmt.Sprintf(`WHERE path > '%s/' AND path < '%[1]s0' AND +status = 3 ORDER BY path`, folder)}
 		})},
-		{"a rare label", noSlower, ask(2, label)},
-		{"a rare label in the past", noSlower, ask(2, func(k int) query { return query{Filter: label(k).Filter, At: c.filled, sql: label(k).sql} })},
-		{"an S3 tag", noSlower, ask(2, func(k int) query {
+		{"files with a rare label", noSlower, ask(2, label)},
+		{"the same, at an old revision", noSlower, ask(2, func(k int) query { return query{Filter: label(k).Filter, At: c.filled, sql: label(k).sql} })},
+		{"files with a given S3 tag", noSlower, ask(2, func(k int) query {
 			return query{Filter: f{"stardust/tags": f{"project": fmt.Sprint("p", k)}}, sql: fmt.Sprintf(`JOIN tag USING(id) WHERE tag = 'p%d'`+byPath, k)}
 		})},
-		{"two common values", noSlower, first(ask(1, func(k int) query {
+		{"files that match two common values", noSlower, first(ask(1, func(k int) query {
 			return query{Filter: f{"status": k % 10, "region": k % 10}, sql: fmt.Sprintf(`WHERE status = %d AND region = %[1]d`+byPath, k%10)}
 		}))},
-		{"since a revision", noSlower, first(same(1, query{Options: o{Since: c.filled}, sql: `WHERE revision > 0` + byPath}))},
-		{"a size", noSlower, first(same(1, query{Options: o{MinSize: new(int64(largeSize))}, sql: fmt.Sprint(`WHERE size >= `, largeSize, byPath)}))},
-		{"a name pattern", noSlower, first(ask(1, func(k int) query {
+		{"files changed since a revision", noSlower, first(same(1, query{Options: o{Since: c.filled}, sql: `WHERE revision > 0` + byPath}))},
+		{"files above a given size", noSlower, first(same(1, query{Options: o{MinSize: new(int64(largeSize))}, sql: fmt.Sprint(`WHERE size >= `, largeSize, byPath)}))},
+		{"files whose name matches a pattern", noSlower, first(ask(1, func(k int) query {
 			return query{Options: o{Name: fmt.Sprintf("*-c%dx.pdf", k)}, sql: fmt.Sprintf(`WHERE path GLOB '*-c%dx.pdf' ORDER BY path`, k)}
 		}))},
-		{"the largest 20", noSlower, first(same(1, query{Options: o{OrderBy: "-$size", Limit: 20}, sql: `ORDER BY size DESC LIMIT 20`}))},
-		{"the last sorted page", noSlower, same(1, query{
+		{"the 20 largest files", noSlower, first(same(1, query{Options: o{OrderBy: "-$size", Limit: 20}, sql: `ORDER BY size DESC LIMIT 20`}))},
+		{"the last page of a sorted result", noSlower, same(1, query{
 			Filter: f{"created": f{"$gte": 0}}, After: f{"created": 20}, Options: o{OrderBy: "-created", Limit: 50}, sql: `WHERE created < 20` + newest,
 		})},
 	}
@@ -252,10 +252,10 @@ func (c *corpus) pageRows() (rows []queryRow) {
 		firstGoal, againGoal float64
 		queries              []query
 	}{
-		{"a count of 5 %", 0.3, 0, []query{{Path: "/docs", Filter: f{"team": 3}, Counts: true, sql: `file WHERE team = 3`}}},
-		{"a count of a common label", 0.2, 0, []query{{Path: "/docs", Filter: f{"labels": "inbox"}, Counts: true, sql: `label WHERE label = 'inbox'`}}},
-		{"all labels", 0.2, 0, []query{{Path: "/docs", Facets: "labels", Options: o{Limit: 10}, sql: `label`}}},
-		{"the library's page", 0.5, 0.01, []query{
+		{"count the 5 % of files in one team", 0.3, 0, []query{{Path: "/docs", Filter: f{"team": 3}, Counts: true, sql: `file WHERE team = 3`}}},
+		{"count the files with a common label", 0.2, 0, []query{{Path: "/docs", Filter: f{"labels": "inbox"}, Counts: true, sql: `label WHERE label = 'inbox'`}}},
+		{"count the files for each label", 0.2, 0, []query{{Path: "/docs", Facets: "labels", Options: o{Limit: 10}, sql: `label`}}},
+		{"a search page with facets", 0.5, 0.01, []query{
 			{Path: "/", Filter: view, Counts: true, sql: `file` + inView},
 			{Path: "/", Filter: view, Facets: "labels", Options: o{Limit: 10}, sql: `label JOIN file USING(id)` + inView},
 			{Path: "/", Filter: view, Options: o{OrderBy: "-$modified", Limit: 50}, sql: inView + ` ORDER BY modified DESC LIMIT 50`},
