@@ -11,11 +11,13 @@ type Conditions struct {
 	// Where and Name are for [FindOptions].
 	Where []string
 	Name  string
-	// Words and Kind are for [FindOptions] too. Only [Client.ConditionsAsWords] sets them, and Missing.
+	// Words and Kind are for [FindOptions] too. Only [Client.ConditionsAsWords] sets them, Missing and Unmet.
 	Words []string
 	Kind  string
 	// Attributes are the attributes that Where tests, and Missing are those of them that no file has.
 	Attributes, Missing []string
+	// Unmet are the comparisons of the other attributes that no file meets. One by != is given with the sign =.
+	Unmet []struct{ Attribute, Sign, Value string }
 	// Revision is the revision in which the readings were tried.
 	Revision int64
 }

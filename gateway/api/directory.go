@@ -181,6 +181,11 @@ func (h *Handler) copyInto(ctx context.Context, in *CopyIntoRequest) error {
 		}
 		pairs[i] = history.Pair{From: g.Path(from), To: g.Path(in.Into + "/" + path.Base(from))}
 	}
+	if in.FreeNames {
+		if err := chooseFreeNames(h.currentTree(ctx), pairs, true); err != nil {
+			return err
+		}
+	}
 	return h.copyAll(ctx, in.At, pairs, new(history.CopyOptions))
 }
 
@@ -222,15 +227,17 @@ type RemoveRequest struct {
 
 // MoveIntoRequest says what to move into which directory.
 type MoveIntoRequest struct {
-	Paths []string `json:"paths" minItems:"1" maxItems:"4096" doc:"The paths of files and directories, which keep their names."`
-	Into  string   `json:"into" doc:"The path of a directory; empty for the root."`
+	Paths     []string `json:"paths" minItems:"1" maxItems:"4096" doc:"The paths of files and directories, which keep their names."`
+	Into      string   `json:"into" doc:"The path of a directory; empty for the root."`
+	FreeNames bool     `json:"freeNames,omitempty" doc:"Add a number to a name that is taken, as in a (2).txt, instead of refusing."`
 }
 
 // CopyIntoRequest says what to copy into which directory.
 type CopyIntoRequest struct {
-	Paths []string `json:"paths" minItems:"1" maxItems:"4096" doc:"The paths of files and directories, whose copies have the same names."`
-	At    int64    `json:"at,omitempty" minimum:"0" doc:"Copy them as they were at this revision; 0 means now."`
-	Into  string   `json:"into" doc:"The path of a directory; empty for the root."`
+	Paths     []string `json:"paths" minItems:"1" maxItems:"4096" doc:"The paths of files and directories, whose copies have the same names."`
+	At        int64    `json:"at,omitempty" minimum:"0" doc:"Copy them as they were at this revision; 0 means now."`
+	Into      string   `json:"into" doc:"The path of a directory; empty for the root."`
+	FreeNames bool     `json:"freeNames,omitempty" doc:"Add a number to a name that is taken, as in a (2).txt, instead of refusing. A copy beside its original is named as in a copy.txt."`
 }
 
 // RestoreRequest says what to bring back.
@@ -321,11 +328,19 @@ func (h *Handler) moveInto(ctx context.Context, in *MoveIntoRequest) (*revisionO
 	}
 	// Move the deepest paths first, so that a node leaves its directory before that directory moves.
 	slices.SortStableFunc(paths, func(a, b string) int { return strings.Count(b, "/") - strings.Count(a, "/") })
+	pairs := make([]history.Pair, len(paths))
+	for i, from := range paths {
+		pairs[i] = history.Pair{From: from, To: grant.From(ctx).Path(in.Into) + "/" + path.Base(from)}
+	}
+	if in.FreeNames {
+		if err := chooseFreeNames(h.currentTree(ctx), pairs, false); err != nil {
+			return nil, err
+		}
+	}
 	b := h.currentTree(ctx).NewBatch(&stardust.BatchOptions{Separable: true})
 	defer func() { _ = b.Close() }() // this Close cannot fail
-	for _, from := range paths {
-		to := grant.From(ctx).Path(in.Into) + "/" + path.Base(from)
-		_ = b.Rename(from, to, &stardust.RenameOptions{New: true}) // the commit returns its error
+	for _, pair := range pairs {
+		_ = b.Rename(pair.From, pair.To, &stardust.RenameOptions{New: true}) // the commit returns its error
 	}
 	result, err := b.Commit()
 	refused, ok := errors.AsType[*stardust.EditError](err)

@@ -27,13 +27,21 @@ const (
 
 // conditions is the answer of /v1/conditions.
 type conditions struct {
-	Where      []string `json:"where" nullable:"false"`
-	Name       string   `json:"name"`
-	Words      []string `json:"words,omitempty" nullable:"false" doc:"The plain words; only with asWords."`
-	Kind       string   `json:"kind,omitempty" enum:"file" doc:"With asWords, conditions find only files."`
-	Attributes []string `json:"attributes" nullable:"false" doc:"The attributes that where tests."`
-	Missing    []string `json:"missing,omitempty" nullable:"false" doc:"Those of the attributes that no file beneath the path has; only with asWords."`
-	Revision   int64    `json:"revision" doc:"The revision of the database in which the readings were tried."`
+	Where      []string     `json:"where" nullable:"false"`
+	Name       string       `json:"name"`
+	Words      []string     `json:"words,omitempty" nullable:"false" doc:"The plain words; only with asWords."`
+	Kind       string       `json:"kind,omitempty" enum:"file" doc:"With asWords, conditions find only files."`
+	Attributes []string     `json:"attributes" nullable:"false" doc:"The attributes that where tests."`
+	Missing    []string     `json:"missing,omitempty" nullable:"false" doc:"Those of the attributes that no file beneath the path has; only with asWords."`
+	Unmet      []comparison `json:"unmet,omitempty" nullable:"false" doc:"The comparisons of the other attributes that no file beneath the path meets; only with asWords."`
+	Revision   int64        `json:"revision" doc:"The revision of the database in which the readings were tried."`
+}
+
+// comparison is a part of a condition.
+type comparison struct {
+	Attribute string `json:"attribute"`
+	Sign      string `json:"sign" doc:"A comparison by != is given as one by =, since no file has its value."`
+	Value     string `json:"value" doc:"As it was typed."`
 }
 
 // suggestion is a way to finish the text of a search box.
@@ -59,7 +67,7 @@ func (h *Handler) addSearchBoxRoutes() {
 	h.addRawRoute(huma.Operation{
 		OperationID: "suggestions", Method: http.MethodGet, Path: "/v1/suggestions/{path}", Tags: []string{"files"},
 		Summary: "Suggest up to eight values that finish the text of a search box, the commonest first.",
-		Description: "A text that ends like owner=a gets the values of that attribute which contain the typed part. " +
+		Description: "A text that ends like owner=a or owner!=a gets the values of that attribute which contain the typed part. " +
 			"A text without a comparison gets values of the attribute labels.",
 		Parameters: parameters,
 		Responses:  h.responses(h.schema([]suggestion{}), "200"),
@@ -78,9 +86,13 @@ func readConditions(r *http.Request, q *queryRequest) (*conditions, error) {
 		return nil, err
 	}
 	names := slices.Compact(slices.Sorted(slices.Values(parsed.AttributeNames())))
+	var unmet []comparison
+	for _, c := range reading.Unmet {
+		unmet = append(unmet, comparison{c.Attribute, c.Sign, c.Value})
+	}
 	return &conditions{
 		Where: append([]string{}, reading.Where...), Name: reading.NamePart, Words: reading.Words, Kind: options.Kind,
-		Attributes: append([]string{}, names...), Missing: reading.Missing, Revision: q.revision,
+		Attributes: append([]string{}, names...), Missing: reading.Missing, Unmet: unmet, Revision: q.revision,
 	}, nil
 }
 
@@ -115,27 +127,34 @@ func (b searchBox) read(ctx context.Context, text string) (query.Reading, error)
 	case isShareLinkRequest(ctx):
 		return query.Reading{NamePart: strings.TrimSpace(text)}, nil
 	}
-	finds := func(reading query.Reading) (bool, error) {
-		o := b.optionsOf(reading)
-		o.Limit = 1
-		if _, err := parseAllowedQuery(ctx, o); err != nil {
-			return false, err
-		}
-		for _, err := range b.tree.Find(b.top, nil, o) {
-			return true, err
-		}
-		return false, nil
+	finds := func(reading query.Reading) (bool, error) { return b.findsAny(ctx, b.top, reading) }
+	isStored := func(condition string) bool {
+		found, err := b.findsAny(ctx, b.options.FrontEnd.Root, query.Reading{Where: []string{condition}})
+		return found && err == nil
 	}
 	now := time.Now().In(b.options.FrontEnd.Zone) //nolint:forbidigo // "yesterday" is relative to the time of the request
 	if !b.asWords {
 		return query.ReadSearchBox(text, now, finds)
 	}
-	reading, err := query.ReadSearchBoxAsWords(text, now, finds)
+	reading, err := query.ReadSearchBoxAsWords(text, now, finds, isStored)
 	refused, isRefused := errors.AsType[*tree.RefusedError](err)
 	if isRefused && refused.Reason == tree.Invalid {
 		err = badRequest(refused.Message)
 	}
 	return reading, err
+}
+
+// findsAny reports whether a reading has a match beneath a path of the database.
+func (b searchBox) findsAny(ctx context.Context, top string, reading query.Reading) (bool, error) {
+	o := b.optionsOf(reading)
+	o.Limit = 1
+	if _, err := parseAllowedQuery(ctx, o); err != nil {
+		return false, err
+	}
+	for _, err := range b.tree.Find(top, nil, o) {
+		return true, err
+	}
+	return false, nil
 }
 
 func suggest(r *http.Request, q *queryRequest) ([]suggestion, error) {

@@ -151,6 +151,32 @@ func TestThePagesBoxIgnoresAccentsAndProgramsDoNot(t *testing.T) {
 	check()
 }
 
+func TestTheBoxNamesEachComparisonThatNoFileMeets(t *testing.T) {
+	db := openDB(t)
+	putWithAttributes(t, db, "home/here/a", `labels [keep] pages "12" paid true due "2026-05-01"`)
+	putWithAttributes(t, db, "home/here/documents", `labels [old]`)
+	putWithAttributes(t, db, "home/there", `labels ["to do" tax]`)
+	putWithAttributes(t, db, "outside", `labels ["my documents"]`)
+	base := serve(t, api.New(db, nil), &grant.Grant{Root: "home"})
+	for text, want := range map[string]string{
+		`labels!=keep`: `[labels!=keep] [] []`, `due!=2026-05`: `[due!=2026-05] [] []`, `lables!=keep`: `[lables!=keep] [] []`,
+		`labels!=Keep labels!=old paid!='true'`:     `[labels!=Keep labels!=old paid!='true'] [] [{labels = Keep} {paid = 'true'}]`,
+		`labels=tax or labels=keep or labels=tax`:   `[labels=tax or labels=keep or labels=tax] [] [{labels = tax}]`,
+		`pages>9 due<2020`:                          `[pages>9 due<2020] [] [{pages > 9} {due < 2020}]`,
+		`{"$or":[{"labels":{"$nin":["old","X"]}}]}`: `[{"$or":[{"labels":{"$nin":["old","X"]}}]}] [] [{labels = "X"}]`,
+		// Words are one value if the account can see that value anywhere, or if they make no sense apart.
+		`labels!=to do`: `[labels!=to do] [] [{labels = to do}]`, `labels!=my documents`: `[labels!=my] [documents] [{labels = my}]`,
+		`labels!=in review and paid=true`: `[labels!=in review paid=true] [] [{labels = in review}]`,
+		`labels!=tax review`:              `[labels!=tax] [review] [{labels = tax}]`, `pages!=7 review`: `[pages!=7] [review] [{pages = 7}]`,
+	} {
+		reading, err := connect(t, base).ConditionsAsWords(t.Context(), "here", text, 0)
+		got := fmt.Sprint(reading.Where, reading.Words, reading.Unmet)
+		if got != want || err != nil {
+			t.Errorf("%s is read as %s, %v; want %s", text, got, err, want)
+		}
+	}
+}
+
 func TestPunctuationInTheBoxIsNoPartOfAValue(t *testing.T) {
 	db := openDB(t)
 	putWithAttributes(t, db, "keep", `labels [keep] owner "Ada Lovelace" year 2024 name "Smith, John"`)

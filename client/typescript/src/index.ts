@@ -129,6 +129,11 @@ export type SearchBoxOptions = Pick<FindOptions, 'at' | 'zone' | 'looseAccents' 
   asWords?: boolean;
 };
 
+export interface IntoOptions {
+  /** Adds a number to a name that is taken, as in 'a (2).txt', instead of refusing. */
+  freeNames?: boolean;
+}
+
 export interface ListingOptions {
   /** A revision, a tag or a time; the present when it is left out. */
   at?: number | string;
@@ -241,10 +246,14 @@ export class Stardust {
   async tally(paths: string[], at = 0): Promise<Schemas['Tally']> { return (await this.#send('v1/tally', { paths, at })).json() as Promise<Schemas['Tally']>; }
 
   /** Moves files and directories into a directory, in one commit, and returns its revision; 0 if they were there. */
-  async moveInto(into: string, paths: string[]): Promise<number> { return revisionOf(await this.#send('v1/move-into', { paths, into })); }
+  async moveInto(into: string, paths: string[], options: IntoOptions = {}): Promise<number> {
+    return revisionOf(await this.#send('v1/move-into', { paths, into, freeNames: options.freeNames }));
+  }
 
   /** Copies files and directories into a directory, also from the past. */
-  async copyInto(into: string, paths: string[], at = 0): Promise<void> { await this.#send('v1/copy-into', { paths, into, at }); }
+  async copyInto(into: string, paths: string[], at = 0, options: IntoOptions = {}): Promise<void> {
+    await this.#send('v1/copy-into', { paths, into, at, freeNames: options.freeNames });
+  }
 
   /** Gives paths the state that they had at a revision. What was added since stays, unless exact is set. */
   async restore(paths: string[], at: number, options: { exact?: boolean } = {}): Promise<void> { await this.#send('v1/restore', { paths, at, exact: options.exact }); }

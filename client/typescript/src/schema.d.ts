@@ -933,7 +933,7 @@ export interface paths {
         };
         /**
          * Suggest up to eight values that finish the text of a search box, the commonest first.
-         * @description A text that ends like owner=a gets the values of that attribute which contain the typed part. A text without a comparison gets values of the attribute labels.
+         * @description A text that ends like owner=a or owner!=a gets the values of that attribute which contain the typed part. A text without a comparison gets values of the attribute labels.
          */
         get: operations["suggestions"];
         put?: never;
@@ -1122,6 +1122,13 @@ export interface components {
              */
             time: string;
         };
+        Comparison: {
+            attribute: string;
+            /** @description A comparison by != is given as one by =, since no file has its value. */
+            sign: string;
+            /** @description As it was typed. */
+            value: string;
+        };
         Conditions: {
             /** @description The attributes that where tests. */
             attributes: string[];
@@ -1138,6 +1145,8 @@ export interface components {
              * @description The revision of the database in which the readings were tried.
              */
             revision: number;
+            /** @description The comparisons of the other attributes that no file beneath the path meets; only with asWords. */
+            unmet?: components["schemas"]["Comparison"][];
             where: string[];
             /** @description The plain words; only with asWords. */
             words?: string[];
@@ -1159,6 +1168,8 @@ export interface components {
              * @description Copy them as they were at this revision; 0 means now.
              */
             at?: number;
+            /** @description Add a number to a name that is taken, as in a (2).txt, instead of refusing. A copy beside its original is named as in a copy.txt. */
+            freeNames?: boolean;
             /** @description The path of a directory; empty for the root. */
             into: string;
             /** @description The paths of files and directories, whose copies have the same names. */
@@ -1514,6 +1525,8 @@ export interface components {
             replace: boolean;
         };
         MoveIntoRequest: {
+            /** @description Add a number to a name that is taken, as in a (2).txt, instead of refusing. */
+            freeNames?: boolean;
             /** @description The path of a directory; empty for the root. */
             into: string;
             /** @description The paths of files and directories, which keep their names. */

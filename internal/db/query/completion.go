@@ -11,7 +11,7 @@ type Completion struct {
 }
 
 // Completions returns the readings of an unfinished text, the likeliest first. A text without a comparison is a part
-// of a value of the attribute fallback. Only a comparison by = is completed.
+// of a value of the attribute fallback. Only a comparison by = or != is completed.
 func Completions(text, fallback string) []Completion {
 	text = strings.TrimSpace(text)
 	if !strings.ContainsAny(text, signLetters) {
@@ -23,7 +23,7 @@ func Completions(text, fallback string) []Completion {
 	}
 	parts, err := whole.split()
 	last := parts[len(parts)-1]
-	if err != nil || last.sign != "=" {
+	if err != nil || !last.isEquality() {
 		return nil
 	}
 	head := strings.TrimSuffix(text, last.value)

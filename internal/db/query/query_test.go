@@ -116,7 +116,7 @@ func FuzzTypedConditions(f *testing.F) {
 			}
 		}
 		for _, isFound := range []bool{false, true} {
-			r, err := ReadSearchBoxAsWords(typed, testTime, func(Reading) (bool, error) { return isFound, nil })
+			r, err := ReadSearchBoxAsWords(typed, testTime, func(Reading) (bool, error) { return isFound, nil }, func(string) bool { return isFound })
 			if err == nil && newOrRefused(t, dust.Value{}, Options{Where: r.Where}) == nil {
 				t.Fatalf("the page's search box reads %q as the invalid %+v", typed, r)
 			}

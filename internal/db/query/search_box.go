@@ -11,12 +11,13 @@ import (
 )
 
 // Reading is one meaning of the text in a search box: values for [Options.Where], [FrontEndOptions.NamePart] and
-// [FrontEndOptions.Words]. Only [ReadSearchBoxAsWords] sets Words and Missing.
+// [FrontEndOptions.Words]. Only [ReadSearchBoxAsWords] sets Words, Missing and Unmet.
 type Reading struct {
 	Where    []string
 	NamePart string
 	Words    []string
-	Missing  []string // the attributes that Where names, and that no file has
+	Missing  []string     // the attributes that Where names, and that no file has
+	Unmet    []Comparison // the comparisons of other attributes that no file meets
 }
 
 // conditionInOneWord matches a comparison that has spaces only within quotes.

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/stardustdb/stardust/internal/base/dust"
 	"github.com/stardustdb/stardust/internal/base/parse"
@@ -18,7 +20,8 @@ import (
 // Invariants:
 //
 //   - A condition takes a neighboring word only for a reason: a file has that attribute or that value, or the words
-//     are a time, a number or a list of stored values. Whether the whole reading finds anything plays no part.
+//     are a time, a number or a list of stored values, or neither the value nor the words make sense on their own.
+//     Whether the whole reading finds anything plays no part.
 //   - The text within a comparison is not changed. The parser of typed conditions alone says what that text means.
 //
 // Steps:
@@ -138,22 +141,38 @@ func (b *boxText) comparisonIn(first, last int) typedComparison {
 }
 
 // widenComparisons lets each comparison take the words of its name and its value. isMet reports whether a file meets a
-// condition.
-func (b *boxText) widenComparisons(now time.Time, isMet func(condition string) bool) {
+// condition, and findsWords whether plain words find anything.
+func (b *boxText) widenComparisons(now time.Time, isMet, findsWords func(string) bool) {
 	for i := 0; i < len(b.fields); i++ {
 		if !b.fields[i].isComparison || b.comparisonIn(i, i).name == "" {
 			continue
 		}
 		first, last := i-b.wordsBeside(i, -1), i+b.wordsBeside(i, 1)
+		end := last
 		for first < i && !isMet(conditionOfExistence(b.comparisonIn(first, i).name)) {
 			first++
 		}
 		for last > i && !b.comparisonIn(first, last).hasOneValue(now, isMet) {
 			last--
 		}
+		for end > i && isJoiner(b.span(end, end)) {
+			end--
+		}
+		// "labels!=to do" must go on working when the last file with that label is done.
+		if last == i && end > i && b.comparisonIn(first, i).excludesUnknownWord(now, isMet) && !findsWords(b.span(i+1, end)) {
+			last = end
+		}
 		b.merge(first, last)
 		i = first
 	}
+}
+
+// excludesUnknownWord reports whether c compares by "!=" with a word that no file has, and that is no keyword or time.
+func (c typedComparison) excludesUnknownWord(now time.Time, isMet func(condition string) bool) bool {
+	initial, _ := utf8.DecodeRuneInString(c.value)
+	_, errJSON := dust.Parse([]byte(c.value), dust.JSON)
+	_, _, errTime := parse.TimeSpan(c.value, now)
+	return c.sign == "!=" && unicode.IsLetter(initial) && errJSON != nil && errTime != nil && !isMet(c.conditionOfExactText())
 }
 
 // hasOneValue reports whether the several words of c's value belong together.
@@ -179,10 +198,10 @@ func (c typedComparison) listsStoredValues(isMet func(condition string) bool) bo
 	return len(values) > 1 && !slices.ContainsFunc(values, isAbsent)
 }
 
-// conditionOfExactText returns the condition that c's attribute has c's value as a text.
+// conditionOfExactText returns the typed condition that c's attribute has c's value as a text.
 func (c typedComparison) conditionOfExactText() string {
 	name, _ := withoutQuotes(c.name)
-	return conditionOnMember(name, dust.NewString(c.value))
+	return string(dust.AppendJSON(nil, dust.NewString(name))) + "=" + string(dust.AppendJSON(nil, dust.NewString(c.value)))
 }
 
 // conditionOfExistence returns the condition that a node has an attribute.

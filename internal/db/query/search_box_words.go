@@ -9,17 +9,23 @@ import (
 )
 
 // ReadSearchBoxAsWords reads a text as typed conditions and plain words. finds reports whether a reading finds anything.
+// isStored reports whether a file meets a condition in any directory that the person may search, so that a value of
+// several words is one value in each of them.
 //
 // The conditions hold unless they are invalid, name an attribute that no file has, or find nothing. A text such as
 // "Django==4.2" or "e=mc2" is then taken for words or for a name, if that finds something.
-func ReadSearchBoxAsWords(text string, now time.Time, finds func(Reading) (bool, error)) (Reading, error) {
+func ReadSearchBoxAsWords(text string, now time.Time, finds func(Reading) (bool, error), isStored func(condition string) bool) (Reading, error) {
 	text = strings.TrimSpace(text)
 	// An error of these small queries, such as a refusal, comes again if the chosen reading depends on it.
 	isMet := func(condition string) bool {
 		found, err := finds(Reading{Where: []string{condition}})
 		return found && err == nil
 	}
-	reading, err := splitSearchBox(text, now, isMet)
+	findsWords := func(words string) bool {
+		found, err := finds(Reading{Words: WordsOf(words)})
+		return found || err != nil
+	}
+	reading, err := splitSearchBox(text, now, isStored, findsWords)
 	if err == nil && reading.Where == nil && !isPatternWithSpaces(text) {
 		return reading, nil
 	}
@@ -30,6 +36,7 @@ func ReadSearchBoxAsWords(text string, now time.Time, finds func(Reading) (bool,
 	found := false
 	if err == nil {
 		reading.Missing = slices.DeleteFunc(q.AttributeNames(), func(name string) bool { return isMet(conditionOfExistence(name)) })
+		reading.Unmet = reading.unmetComparisons(isMet)
 		found, err = finds(reading)
 	}
 	isDoubtful := err != nil || len(reading.Missing) > 0
@@ -47,8 +54,8 @@ func ReadSearchBoxAsWords(text string, now time.Time, finds func(Reading) (bool,
 	return reading, err
 }
 
-// splitSearchBox returns the conditions and the words of a text. isMet reports whether a file meets a condition.
-func splitSearchBox(text string, now time.Time, isMet func(condition string) bool) (Reading, error) {
+// splitSearchBox returns the conditions and the words of a text. The functions are those of widenComparisons.
+func splitSearchBox(text string, now time.Time, isMet, findsWords func(string) bool) (Reading, error) {
 	isLongCondition := len(text) > maxSplitBytes && strings.ContainsAny(text, signLetters)
 	if strings.HasPrefix(text, "{") || isLongCondition {
 		return Reading{Where: []string{text}}, nil
@@ -60,7 +67,7 @@ func splitSearchBox(text string, now time.Time, isMet func(condition string) boo
 		return Reading{Where: []string{whole.name + whole.sign + string(quoted)}}, nil
 	}
 	box := cutIntoFields(text)
-	box.widenComparisons(now, isMet)
+	box.widenComparisons(now, isMet, findsWords)
 	where, words, err := box.split()
 	return Reading{Where: where, Words: plainWords(words)}, err
 }
