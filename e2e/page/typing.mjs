@@ -66,7 +66,7 @@ await withPage(async ({ address, page, row, button, said, put, send, shoot }) =>
   await shoot('phone-editor');
   await button('Cancel', '#dialog').click();
   await button('Close the details').click();
-  check('a name is readable on a phone', await isWhole(row(contract).getByRole('link')));
+  await eventually('a name is readable on a phone', () => isWhole(row(contract).getByRole('link'))); // the save redraws the row
   await shoot('phone-values');
   await search('a');
   await found(5);

@@ -185,6 +185,20 @@ func TestThePageUnderstandsWhatIsTyped(t *testing.T) {
 	drive(t, "typing.mjs", func(*stardust.DB, string) (*server.Options, []string) { return new(server.Options), nil })
 }
 
+// A value that no file has is named, unclear input is refused, and equal names get numbers: see e2e/page/mistakes.mjs.
+func TestThePageCatchesMistakes(t *testing.T) {
+	need.NoRace(t)
+	t.Parallel()
+	drive(t, "mistakes.mjs", func(*stardust.DB, string) (*server.Options, []string) { return new(server.Options), nil })
+}
+
+// The focus is never lost, and axe-core finds no fault: see e2e/page/keys.mjs.
+func TestThePageWorksByKeyboard(t *testing.T) {
+	need.NoRace(t)
+	t.Parallel()
+	drive(t, "keys.mjs", func(*stardust.DB, string) (*server.Options, []string) { return new(server.Options), nil })
+}
+
 // CSV and Markdown are read as other programs save them, and an upload says what it replaced: see
 // e2e/page/reading.mjs.
 func TestThePageReadsFilesAsTheyAreSaved(t *testing.T) {

@@ -1,10 +1,12 @@
 // What can be done to files and folders: each asks, does it, and says what came of it. Those
 // that return a boolean return whether it was done.
-import { Problem, address, client, makeFolder } from './api.js';
+import { address, client, makeFolder } from './api.js';
 import { askName, cancelButton, confirmed, count, h, modal, put, say, sayBusy } from './dom.js';
 import { explain } from './errors.js';
 import { pickFolder } from './picker.js';
+import { warning } from './reading.js';
 import { go, join, nameOf, parentOf, place, within } from './state.js';
+import { asTyped, elementsOf } from './typed.js';
 import { isScalar, labels, memberOf, parse, valueOf } from './values.js';
 
 /** @typedef {(paths: string[]) => Promise<string[]>} Recheck returns the paths that still count once a question is answered */
@@ -110,31 +112,39 @@ export async function rename(from) {
 /** @param {string[]} chosen */
 export async function remove(chosen, recheck = keepAll) {
   const question = `Delete ${await describeWithContents(outermost(chosen), 0)}?`;
-  if (!await confirmed(question, 'What you delete can be restored from Deleted, for as long as the history is kept.', 'Delete', true)) return false;
+  if (!await confirmed(question, 'What you delete can be restored from Deleted, for as long as the history is kept.', 'Delete', true, warning())) return false;
   const paths = outermost(await recheck(chosen));
   closeDetails(paths);
   return each('Deleted', paths, batches(paths), part => client.removeAll(part));
 }
 
+/** Results come from many folders, so their names may be equal. */
+const freeNamesNote = 'A name that is taken gets a number.';
+
 /** @param {string[]} chosen */
 export async function move(chosen, recheck = keepAll) {
-  const asked = outermost(chosen);
-  const into = await pickFolder(`Move ${await describeWithContents(asked, 0)}`, 'Move here', place.path, new Set(asked));
+  const asked = outermost(chosen), freeNames = Boolean(place.query);
+  const into = await pickFolder(`Move ${await describeWithContents(asked, 0)}`, 'Move here', place.path, new Set(asked), freeNames && freeNamesNote);
   if (into === null) return false;
   const paths = outermost(await recheck(chosen));
-  const done = await each('Moved', paths, batches(paths), part => client.moveInto(into, part));
+  const done = await each('Moved', paths, batches(paths), part => client.moveInto(into, part, { freeNames }));
   if (done) closeDetails(paths);
   return done;
 }
 
-/** Asks for a label, and whether to add or to remove it. Offers the folder's commonest labels. @param {string} question */
+/** Asks for labels, and whether to add or to remove them. Offers the folder's commonest labels. @param {string} question */
 async function askLabel(question) {
-  const input = h('input', { 'aria-label': 'Label', placeholder: 'Label', required: true, pattern: '.*\\S.*', autocapitalize: 'none' });
+  const input = h('input', { 'aria-label': 'Label', placeholder: 'Labels, with commas between them', autocapitalize: 'none' });
+  const typed = () => [...new Set(elementsOf(input.value).map(one => (typeof one === 'string' ? one : JSON.stringify(one))))];
+  const validate = () => input.setCustomValidity(typed().length > 0 ? '' : 'Type a label.');
+  input.oninput = validate;
+  validate();
   const known = h('p', { class: 'chips' });
   /** @param {import('../../../client/typescript/src/index.js').Facet} facet */
   const offer = ({ value, count }) => {
     const onclick = () => {
-      input.value = String(value);
+      input.value = asTyped(String(value));
+      validate();
       input.focus();
     };
     return typeof value === 'string' && h('button', { type: 'button', class: 'chip', onclick }, value, ' ', h('small', {}, count.toLocaleString()));
@@ -142,20 +152,20 @@ async function askLabel(question) {
   client.facets(labels, place.path, {}, { limit: mostOfferedLabels }).then(all => put(known, ...all.map(offer)), () => {}); // a label can still be typed
   const choice = await modal(question, input, known, h('div', { class: 'buttons' }, cancelButton(),
     h('button', { class: 'primary last', value: 'add' }, 'Add'), h('button', { value: 'remove' }, 'Remove'))); // Enter takes the first
-  return { choice, text: input.value.trim() };
+  return { choice, texts: typed() };
 }
 
 /**
- * Groups the paths that have a label as a number or a boolean by the JSON of all their labels.
- * @param {string[]} paths in the folder that is shown, or beneath @param {string} text
+ * Groups the paths that have one of some labels as a number or a boolean by the JSON of all their labels.
+ * @param {string[]} paths in the folder that is shown, or beneath @param {string[]} texts
  */
-async function groupByTypedLabel(paths, text) {
+async function groupByTypedLabel(paths, texts) {
   /** @type {Map<string, string[]>} */
   const groups = new Map();
-  const value = valueOf(text);
-  if (typeof value === 'string' || !isScalar(value)) return groups;
+  const values = texts.map(valueOf).filter(value => typeof value !== 'string' && isScalar(value));
+  if (values.length === 0) return groups;
   const wanted = new Set(paths), top = place.path;
-  const query = { where: [JSON.stringify({ [labels]: value })], select: [labels], limit: mostPaths };
+  const query = { where: [JSON.stringify({ [labels]: { $in: values } })], select: [labels], limit: mostPaths };
   for (let after = '', isComplete = false; !isComplete;) {
     const answer = await client.request(address('search', top, { ...query, after }), {});
     const page = /** @type {{found: import('../../../client/typescript/src/index.js').Found[], complete: boolean, next?: string}} */ (parse(await answer.text()));
@@ -171,53 +181,44 @@ async function groupByTypedLabel(paths, text) {
   return groups;
 }
 
-/** The server takes only texts out of a list. So a list that has the label as a number is replaced. @param {string[]} paths @param {string} text */
-async function removeLabel(paths, text) {
-  const groups = await groupByTypedLabel(paths, text);
+/** @param {string[]} texts @param {string} conjunction */
+const listed = (texts, conjunction) => texts.map(text => `“${text}”`).join(` ${conjunction} `);
+
+/** The server takes only texts out of a list. So a list that has a label as a number is replaced. @param {string[]} paths @param {string[]} texts */
+async function removeLabels(paths, texts) {
+  const spellings = [...new Set(texts.flatMap(text => [text, text.normalize('NFC'), text.normalize('NFD')]))]; // which look the same
+  const groups = await groupByTypedLabel(paths, texts);
   const stored = new Map([...groups].flatMap(([key, group]) => group.map(path => [path, key])));
   const parts = [paths.filter(path => !stored.has(path)), ...groups.values()].flatMap(group => [...batches(group, mostPatched)]);
   /** @param {string[]} part */
   const send = part => {
     const key = stored.get(part[0]);
-    if (!key) return client.patchAll({ paths: part, remove: { [labels]: [text] } });
+    if (!key) return client.patchAll({ paths: part, remove: { [labels]: spellings } });
     const before = parse(key);
-    const others = [before].flat().filter(one => one !== text && JSON.stringify(one) !== text);
+    const others = [before].flat().filter(one => !spellings.includes(typeof one === 'string' ? one : JSON.stringify(one)));
     return client.patchAll({ paths: part, patch: { [labels]: others.length > 0 ? others : null }, expected: { [labels]: before } });
   };
-  return each(`Removed “${text}” from`, paths, parts, send, `Nothing that you selected has the label “${text}”.`);
+  return each(`Removed ${listed(texts, 'and')} from`, paths, parts, send, `Nothing that you selected has the label ${listed(texts, 'or')}.`);
 }
 
-/** Adds a label to files and folders, or removes one. @param {string[]} chosen */
+/** Adds labels to files and folders, or removes some. @param {string[]} chosen */
 export async function label(chosen, recheck = keepAll) {
-  const { choice, text } = await askLabel(`Label ${describe(chosen)}`);
+  const { choice, texts } = await askLabel(`Label ${describe(chosen)}`);
   if (choice !== 'add' && choice !== 'remove') return false;
   const paths = await recheck(chosen);
   sayBusy(`Labeling ${describe(paths)}…`);
-  if (choice === 'remove') return removeLabel(paths, text);
-  return each(`Added “${text}” to`, paths, batches(paths, mostPatched), part => client.patchAll({ paths: part, add: { [labels]: [text] } }));
-}
-
-/** Copies something beside itself, under the first free name. @param {string} from @param {number} at */
-async function duplicate(from, at) {
-  const [, stem, ending = ''] = nameOf(from).match(/^(.+?)(\.[^.]*)?$/s) ?? [];
-  for (let n = 1; ; n++) {
-    try {
-      await client.copy({ from, at, to: join(parentOf(from), `${stem} copy${n > 1 ? ` ${n}` : ''}${ending}`) });
-      return;
-    } catch (error) {
-      if (!(error instanceof Problem) || error.code !== 'name_taken') throw error;
-    }
-  }
+  if (choice === 'remove') return removeLabels(paths, texts);
+  return each(`Added ${listed(texts, 'and')} to`, paths, batches(paths, mostPatched), part => client.patchAll({ paths: part, add: { [labels]: texts } }));
 }
 
 /** @param {string[]} chosen */
 export async function copy(chosen, recheck = keepAll) {
-  const { at } = place;
-  const into = await pickFolder(`Copy ${await describeWithContents(outermost(chosen), at)}`, 'Copy here', place.path, null);
+  const { at, query } = place;
+  const into = await pickFolder(`Copy ${await describeWithContents(outermost(chosen), at)}`, 'Copy here', place.path, null, Boolean(query) && freeNamesNote);
   if (into === null) return false;
   const paths = outermost(await recheck(chosen));
-  if (paths.every(path => parentOf(path) === into)) return each('Copied', paths, paths.map(path => [path]), ([path]) => duplicate(path, at));
-  return each('Copied', paths, batches(paths), part => client.copyInto(into, part, at));
+  const freeNames = Boolean(query) || paths.every(path => parentOf(path) === into);
+  return each('Copied', paths, batches(paths), part => client.copyInto(into, part, at, { freeNames }));
 }
 
 /** Gives paths the state that they had at a revision. @param {string[]} chosen @param {number} at */

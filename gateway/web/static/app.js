@@ -1,9 +1,10 @@
 // The page: it connects the address, the server's commits and the buttons with the views.
 import { newFolder } from './actions.js';
 import { client } from './api.js';
-import { $, attempt, coalesced, dialog, field } from './dom.js';
+import { $, attempt, coalesced, field } from './dom.js';
 import * as folder from './folder.js';
 import { addIcons } from './icons.js';
+import { offerKeys } from './keys.js';
 import { showLinks } from './links.js';
 import { follow } from './live.js';
 import * as panel from './panel.js';
@@ -106,13 +107,9 @@ $('theme').onclick = () => {
 if (localStorage.theme) document.documentElement.dataset.theme = localStorage.theme;
 
 addEventListener('popstate', () => { if (started) route(); });
-addEventListener('keydown', event => {
-  if (dialog('dialog').open || dialog('wide').open) return;
-  if (event.key === 'Escape') panel.close();
-  if (event.key === '/' && !event.target.closest('input')) { event.preventDefault(); $('query').focus(); }
-});
 
 addIcons();
+offerKeys();
 offerSuggestions();
 uploads.acceptDrops(() => (editable() ? place.path : null));
 offerLogin(connect);

@@ -61,11 +61,15 @@ export async function drawAttributes(section, path, at) {
     const shown = Object.entries(await read(path, at));
     const editAndRedraw = async () => {
       await edit(path, Object.fromEntries(shown));
+      section.querySelector('button')?.focus(); // a commit may have replaced the button that opened the dialog
       await drawAttributes(section, path, at);
     };
     const button = editable() && h('button', { class: 'link', onclick: () => attempt(editAndRedraw) }, shown.length ? 'Edit attributes' : 'Add attributes');
     const rows = shown.flatMap(([name, value]) => [h('dt', {}, name), h('dd', {}, showValue(name, value, true))]);
-    put(section, (shown.length > 0 || button) && h('h3', {}, 'Attributes'), shown.length > 0 && h('dl', {}, ...rows), button);
+    const hadFocus = section.contains(document.activeElement);
+    put(section, (shown.length > 0 || button) && h('div', { class: 'line' }, h('h3', {}, 'Attributes'), button), shown.length > 0 && h('dl', {}, ...rows));
+    for (const value of section.querySelectorAll('dd')) if (value.scrollHeight > value.clientHeight) value.tabIndex = 0; // so that keys can scroll it
+    if (hadFocus && button) button.focus({ preventScroll: true });
   } catch (error) {
     put(section, h('p', { class: 'notice' }, explain(error)));
   }

@@ -34,6 +34,11 @@ export function h(name, attributes = {}, ...children) {
 /** Replaces an element's children, leaving out those that are null or false. @param {Element} element @param {Child[]} children */
 export const put = (element, ...children) => element.replaceChildren(...present(children));
 
+/** Gives the focus to the list if it is within an element that is about to go. @param {Element} element */
+export function leave(element) {
+  if (element.contains(document.activeElement)) $('list').focus({ preventScroll: true });
+}
+
 let hide;
 
 /**
@@ -41,8 +46,8 @@ let hide;
  * @param {string} text @param {(() => Promise<unknown>) | null} [undo]
  */
 export function say(text, undo) {
-  const status = $('status'), quiet = () => { status.classList.remove('on'); status.replaceChildren(); };
-  const back = () => { sayBusy('Undoing…'); attempt(async () => { await undo(); say('Undone'); }); };
+  const status = $('status'), quiet = () => { leave(status); status.classList.remove('on'); status.replaceChildren(); };
+  const back = () => { leave(status); sayBusy('Undoing…'); attempt(async () => { await undo(); say('Undone'); }); };
   put(status, text, undo && h('button', { onclick: back }, 'Undo'));
   status.classList.add('on');
   clearTimeout(hide);
@@ -115,10 +120,10 @@ export function modal(question, ...children) {
 
 export const cancelButton = () => h('button', { type: 'button', onclick: () => dialog('dialog').close('cancel') }, 'Cancel');
 
-/** Asks whether to do something. @param {string} question @param {string} text @param {string} action */
-export async function confirmed(question, text, action, danger = false) {
+/** Asks whether to do something. @param {string} question @param {string} text @param {string} action @param {Child} [warning] */
+export async function confirmed(question, text, action, danger = false, warning = null) {
   const yes = h('button', { class: danger ? 'primary danger' : 'primary', value: 'yes' }, action);
-  return await modal(question, h('p', {}, text), h('div', { class: 'buttons' }, cancelButton(), yes)) === 'yes';
+  return await modal(question, warning, h('p', {}, text), h('div', { class: 'buttons' }, cancelButton(), yes)) === 'yes';
 }
 
 /** Returns what is wrong with the name of a file or folder; empty if nothing is. @param {string} name */

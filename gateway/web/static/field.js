@@ -1,9 +1,10 @@
 // A field that edits an attribute's value, and keeps its type. A list is edited as chips.
 import { h } from './dom.js';
 import { icon } from './icons.js';
+import { checkNumber, elementsOf, unquoted } from './typed.js';
 import { dateKindOf, isNumber, isObject, isScalar, shownText, textOf, valueOf } from './values.js';
 
-/** @typedef {'number' | 'boolean' | 'date' | 'time' | 'localTime'} ServerType what the server reads typed text as */
+/** @typedef {import('./typed.js').ServerType} ServerType */
 /** @typedef {{value: unknown, type?: ServerType}} Edited type applies to the value's text, or to the texts in a list */
 
 /** @param {unknown} value @returns {ServerType | undefined} */
@@ -21,24 +22,6 @@ function editableText(value) {
   const time = new Date(String(value));
   time.setUTCMinutes(time.getUTCMinutes() - time.getTimezoneOffset());
   return time.toISOString().replace('T', ' ').replace(/(\.000)?Z$/, '');
-}
-
-/** Returns the text between double quotes, or null if a typed text has none around it. @param {string} text */
-function unquoted(text) {
-  const value = text.trim().startsWith('"') && valueOf(text);
-  return typeof value === 'string' && value !== text ? value : null;
-}
-
-/**
- * Returns the elements that were typed for a list, such as `tax, paid` or `["tax", 2026]`.
- * @param {string} text @param {ServerType | undefined} type a number or a date may have a comma in it
- */
-function elementsOf(text, type) {
-  const json = valueOf(text);
-  if (Array.isArray(json)) return json;
-  const bare = text.trim().replace(/^\[(.*)\]$/s, '$1');
-  const parts = type === undefined ? bare.match(/(?:"(?:[^"\\]|\\.)*"|[^,])+/g) : bare.split(type === 'number' ? /;|,\s/ : ';');
-  return (parts ?? []).map(part => unquoted(part) ?? part.trim()).filter(Boolean);
 }
 
 /** Returns typed JSON that is of the same kind as an object or an array. @param {string} text @param {unknown} model @param {string} name */
@@ -81,14 +64,16 @@ export class ValueField {
     return types.size === 1 ? [...types][0] : undefined;
   }
 
-  /** Returns the value. It throws if the text cannot have the model's type. @param {string} name @returns {Edited} */
+  /** Returns the value. It throws if the text is unclear, or cannot have the model's type. @param {string} name @returns {Edited} */
   read(name) {
     if (this.isUnchanged) return { value: this.stored };
     if (isList(this.model) || this.#elements.length > 0) {
       this.#addTyped();
+      for (const element of this.#elements) if (typeof element === 'string' && this.#elementType === 'number') checkNumber(element, name);
       return { value: [...this.#elements], type: this.#elementType };
     }
     const text = this.input.value;
+    if (isNumber(this.model ?? valueOf(text))) checkNumber(text, name);
     const isNewStructure = this.stored === null && !isScalar(valueOf(text));
     if (this.model === null || isNewStructure || unquoted(text) !== null) return { value: valueOf(text) };
     if (!isScalar(this.model)) return { value: structureLike(text, this.model, name) };

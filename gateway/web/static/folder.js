@@ -1,7 +1,7 @@
 // The main view: a folder, what was found or deleted in it, its order and its selection.
 import * as actions from './actions.js';
 import { Problem, client } from './api.js';
-import { $, attempt, coalesced, field, h, kindOf, put, say } from './dom.js';
+import { $, attempt, coalesced, field, h, kindOf, leave, put, say } from './dom.js';
 import { save, saveFolder, saveSome } from './download.js';
 import { explain, isUnreachable } from './errors.js';
 import { List, absentFrom } from './list.js';
@@ -47,9 +47,14 @@ const list = new List({
     if (key === 'Delete' && list.chosen.size) return withSelection(actions.remove);
     return item && attempt(() => (key === 'Delete' ? actions.remove([item.path], recheckHere()) : actions.rename(item.path)));
   },
+  moved: coalesced(() => { // open details follow the active row
+    const item = list.item(list.active);
+    if (item && place.open && place.open !== item.path && !place.deleted) open(item.path, item.kind === 'file');
+  }),
   failed: error => (error instanceof Problem && error.code === 'forgotten' && !place.at ? refresh() : say(explain(error))),
   selected() {
     const n = list.chosen.size, any = Boolean(n || list.selecting);
+    leave($(any ? 'bar' : 'chosen'));
     $('chosen').hidden = !any;
     $('bar').hidden = any;
     $('how-many').textContent = list.selecting ? 'Selecting…' : `${n.toLocaleString()} selected`;
@@ -80,7 +85,6 @@ function emptiness() {
 /** Draws what depends on the place and the user alone. */
 function drawFrame() {
   put($('crumbs'), ...crumbs(place.path, path => ({ href: addressOf(path) })));
-  $('crumbs').scrollLeft = $('crumbs').scrollWidth;
   document.title = `${nameOf(place.path) || 'Home'} – Stardust`;
   for (const element of document.querySelectorAll('.write')) element.toggleAttribute('hidden', !editable());
   $('past').hidden = Boolean(user.bound);
@@ -91,6 +95,7 @@ function drawFrame() {
   $('zip').hidden = $('save-chosen').hidden = place.deleted;
   $('copy-chosen').hidden = !user.write || place.deleted;
   $('restore-chosen').hidden = !user.write || editable();
+  $('crumbs').scrollLeft = $('crumbs').scrollWidth; // once the buttons have taken their room
   drawHead();
 }
 
@@ -209,6 +214,13 @@ const refresh = coalesced(async () => {
   for (let waited; waited !== settled;) await (waited = settled);
   await load(true);
 });
+
+/** Moves the focus to the list, and to its first row once that is read. */
+export async function enterList() {
+  $('list').focus();
+  await settled;
+  if (list.active < 0 && list.count > 0) list.go(0);
+}
 
 /** Makes the row of the open details the active one. */
 export function reveal() {

@@ -14,6 +14,7 @@ const strokes = {
   expand: 'M14 4h6v6M20 4l-6 6M10 20H4v-6M4 20l6-6',
   folder,
   history: `${backward}M12 8v4.5l3 1.5`,
+  keys: 'M3 8a2 2 0 0 1 2-2h14a2 2 0 0 1 2 2v8a2 2 0 0 1-2 2H5a2 2 0 0 1-2-2zM7.5 10h.01M12 10h.01M16.5 10h.01M8 14.5h8',
   label: 'M4 4h7.5l8.5 8.5-7.5 7.5L4 11.5zM8.3 8.3h.01',
   leave: 'M10 4H6a2 2 0 0 0-2 2v12a2 2 0 0 0 2 2h4M10 12h10M16 8l4 4-4 4',
   left: 'M14.5 6l-6 6 6 6',

@@ -59,8 +59,9 @@ export class List {
   from = -1;
   selecting = null;
   pruning = null;
+  hasMoved = false; // a key has made a row active that the handlers have not been told of
 
-  /** @param {{open(item: Item): unknown, enlarge(item: Item): unknown, choose(item: Item): unknown, menu(key: string, item?: Item): unknown, failed(error: unknown): unknown, selected(): unknown}} handlers */
+  /** @param {{open(item: Item): unknown, enlarge(item: Item): unknown, choose(item: Item): unknown, menu(key: string, item?: Item): unknown, moved(): unknown, failed(error: unknown): unknown, selected(): unknown}} handlers */
   constructor(handlers) {
     this.on = handlers;
     this.grid = $('list');
@@ -160,6 +161,10 @@ export class List {
     this.grid.removeAttribute('aria-activedescendant');
     if (this.active >= first && this.active < last) this.grid.setAttribute('aria-activedescendant', `row-${this.active}`);
     this.need([...absent]);
+    if (this.hasMoved && this.item(this.active)) {
+      this.hasMoved = false;
+      this.on.moved();
+    }
   }
 
   row(item, i) {
@@ -243,6 +248,7 @@ export class List {
     const to = { ArrowDown: this.active + 1, ArrowUp: this.active - 1, PageDown: this.active + page, PageUp: this.active - page, Home: 0, End: this.count - 1 }[event.key];
     if (to !== undefined && this.count) {
       const before = this.active;
+      this.hasMoved = true;
       this.go(to);
       if (event.shiftKey && before >= 0) this.select(Math.min(before, this.active), Math.max(before, this.active) + 1);
     } else if (event.key === 'Enter' && item) (item.restore ?? this.on.open)(item);

@@ -3,7 +3,7 @@ import * as actions from './actions.js';
 import { client } from './api.js';
 import { attributeChanges, drawAttributes } from './attributes.js';
 import { compare } from './diff.js';
-import { $, h, put, attempt, count, facts, kindOf, say, size, when } from './dom.js';
+import { $, h, put, attempt, count, facts, kindOf, leave, say, size, when } from './dom.js';
 import { save, saveFolder } from './download.js';
 import { explain } from './errors.js';
 import { enlarge } from './folder.js';
@@ -21,6 +21,7 @@ let shown = null;
 
 export function hide() {
   shown = null;
+  leave($('panel'));
   $('panel').hidden = true;
   put($('panel'));
 }

@@ -20,8 +20,9 @@ export function crumbs(path, attributes) {
  * Asks for a folder, and returns its path, or null.
  * @param {string} question @param {string} action @param {string} start
  * @param {Set<string> | null} moving paths that can go neither into themselves nor to where they are
+ * @param {string | false} note stands above the buttons
  */
-export async function pickFolder(question, action, start, moving) {
+export async function pickFolder(question, action, start, moving, note) {
   const parents = new Set([...moving ?? []].map(parentOf));
   const trail = h('nav', { class: 'crumbs', 'aria-label': 'Destination' }), folders = h('div', { class: 'folders', tabindex: '-1' }), fault = h('p', { class: 'bad', role: 'alert' });
   const choose = h('button', { class: 'primary', value: 'yes' }, action);
@@ -66,7 +67,7 @@ export async function pickFolder(question, action, start, moving) {
     });
   };
   const create = iconButton('new-folder', 'New folder', () => { name.hidden = false; name.focus(); }, 'quiet first');
-  const closed = modal(question, trail, folders, name, fault, h('div', { class: 'buttons' }, create, cancelButton(), choose));
+  const closed = modal(question, trail, folders, name, note && h('p', {}, note), fault, h('div', { class: 'buttons' }, create, cancelButton(), choose));
   show(start);
   return await closed === 'yes' ? path : null;
 }

@@ -20,6 +20,16 @@ function sentenceOf({ where, name, words = [] }, searchesAttributes) {
   return ['Files', ...withWords, words.length > 0 && ',', ' where ', ...listed(where.length > 1 ? where.map(grouped) : where, 'and')];
 }
 
+/** Returns a comparison as a part of a sentence. @param {NonNullable<Reading['unmet']>[number]} comparison */
+const described = ({ attribute, sign, value }) => (attribute === 'labels' && sign === '=' ? ['the label ', h('b', {}, value)] : [h('b', {}, attribute + sign + value)]);
+
+/** Returns a warning that names the attributes and values of the shown search that no file has, or false. */
+export function warning() {
+  const { missing = [], unmet = [] } = shown ?? {};
+  const absent = [...missing.map(name => ['the attribute ', h('b', {}, name)]), ...unmet.map(described)];
+  return absent.length > 0 && h('p', { class: 'bad absent' }, 'No file here has ', ...absent.flatMap((parts, i) => [i > 0 && ', nor ', ...parts]), '.');
+}
+
 /** Says what the results are. @param {Reading | null} reading null without a search @param {boolean} searchesAttributes */
 export function showReading(reading, searchesAttributes) {
   const isSame = JSON.stringify({ ...reading, revision: 0 }) === JSON.stringify({ ...shown, revision: 0 });
@@ -27,9 +37,7 @@ export function showReading(reading, searchesAttributes) {
   if (isSame) return; // or a screen reader would repeat the line after every commit
   $('understood').hidden = !reading;
   if (!reading) return;
-  const missing = reading.missing ?? [];
-  put($('understood'), h('p', {}, ...sentenceOf(reading, searchesAttributes)),
-    missing.length > 0 && h('p', { class: 'bad' }, 'No file here has the attribute ', ...listed(missing, 'or'), '.'));
+  put($('understood'), h('p', {}, ...sentenceOf(reading, searchesAttributes)), warning());
 }
 
 /** Returns an attribute's name or a plain word, in quotes if it needs them. @param {string} word */

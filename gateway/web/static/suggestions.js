@@ -1,6 +1,7 @@
 // The list under the search box: values that finish the typed text, each with its count.
 import { client } from './api.js';
 import { $, field, h, put } from './dom.js';
+import { enterList } from './folder.js';
 import { zone } from './search.js';
 import { place, user } from './state.js';
 
@@ -48,10 +49,16 @@ function choose(text) {
   field('query').form?.requestSubmit();
 }
 
+function goToResults() {
+  field('query').form?.requestSubmit(); // the latest typing may not have been searched for yet
+  enterList();
+}
+
 /** @param {KeyboardEvent} event */
 function key(event) {
-  if (shown.length === 0 || event.isComposing) return;
-  if (event.key === 'ArrowDown') active = active + 1 < shown.length ? active + 1 : -1;
+  if (event.isComposing || shown.length === 0 && event.key !== 'ArrowDown') return;
+  if (event.key === 'ArrowDown' && active + 1 < shown.length) active++;
+  else if (event.key === 'ArrowDown') goToResults();
   else if (event.key === 'ArrowUp') active = (active < 0 ? shown.length : active) - 1;
   else if (event.key === 'Enter' && active >= 0) choose(shown[active].text);
   else if (event.key === 'Escape') hide();
