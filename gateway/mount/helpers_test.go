@@ -3,6 +3,7 @@
 package mount
 
 import (
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strconv"
@@ -104,6 +105,7 @@ func (f *fixture) sh(script string) string {
 	f.t.Helper()
 	cmd := exec.CommandContext(f.t.Context(), "sh", "-euc", script)
 	cmd.Dir = f.dir
+	cmd.Env = append(os.Environ(), "MAKEFLAGS=") // a make in the script must not join the one that runs the tests
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		f.t.Fatalf("%s: %v\n%s", script, err, out[max(0, len(out)-4000):])
