@@ -140,6 +140,36 @@ func TestATreeIsReadByPacks(t *testing.T) {
 	costs("an export after the chunks have moved", 2, size*count)
 }
 
+// A repacked bucket has the files of many nights in one pack, so the files that a restore needs at one time lie between
+// those that it needs later.
+func TestARestoreDownloadsNoPackTwice(t *testing.T) {
+	need.SlowUnderWine(t)
+	need.NoRace(t)
+	const count, nights = 1200, 8
+	store, origin, files := &packBytes{packReads: packReads{Store: newStore()}}, newDB(t), smallFiles(count, 2000)
+	names := slices.Sorted(maps.Keys(files))
+	for night := range nights {
+		some := make(fstest.MapFS)
+		for i := night; i < count; i += nights {
+			file := files[names[i]]
+			file.Data = bytes.Repeat(file.Data, 32) // the restore has three windows, and the bucket is small
+			some[names[i]] = file
+		}
+		must(t, errOf(origin.Tree().Import(t.Context(), some, 0, nil)))
+	}
+	must(t, errOf(Push(t.Context(), origin, store, nil)))
+	var stored int64
+	for _, pack := range pathsUnder(t, store, bucket.PackPrefix) {
+		stored += int64(len((&badBucket{t: t, plain: store}).read(pack)))
+	}
+	tree := lazyReader(t, cloneKeeping(t, store, KeepRead), store)
+	store.bytes.Store(0)
+	mustRestore(t, tree, need.FastDir(t), nil, files)
+	if got := store.bytes.Load(); got > stored*11/10 {
+		t.Errorf("the restore took %d bytes from packs of %d", got, stored)
+	}
+}
+
 func TestAScatteredPartOfAnEncryptedBucketCostsLittleAndIsVerified(t *testing.T) {
 	need.SlowUnderWine(t)
 	const count, size = 1000, 2001

@@ -78,6 +78,9 @@ To restore a machine, run it as root with --preserve all --numeric-ids.`,
 				if at.unfinished != 0 {
 					options.Guards.Refuse = stardust.AllGuards()
 				}
+				if e.UsesBucket(args[0]) {
+					defer collectGarbageSooner()()
+				}
 				err = flags.runExport(cmd.Context(), e, s, path, args[len(args)-1], &options)
 				switch {
 				case status.HasCode(err, stardust.CodeOwnDirectory):

@@ -28,6 +28,16 @@ func lowerMemoryLimit(bytes int64) (undo func()) {
 	return func() { debug.SetMemoryLimit(old) }
 }
 
+// collectGarbageSooner lets garbage grow to only a quarter of the live data, until undo is called, unless GOGC is set. An export
+// from a bucket holds about 100 MiB of downloads, which the default would double. They have no pointers, so a collection is cheap.
+func collectGarbageSooner() (undo func()) {
+	if os.Getenv("GOGC") != "" {
+		return func() {}
+	}
+	old := debug.SetGCPercent(25)
+	return func() { debug.SetGCPercent(old) }
+}
+
 // delayGarbageCollection makes the garbage collector wait for 48 MiB more, until undo is called. A
 // transfer of small files keeps a few MiB and discards much, so it would collect all the time;
 // unlike a higher GOGC, this costs a large heap no more than a small one. Call it once the

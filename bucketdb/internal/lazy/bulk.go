@@ -24,9 +24,9 @@ func (r chunkSource) PrefersBulkReads() bool { return r.f.keep != KeepAll && r.f
 // ReadAll implements payload.BulkUpstream.
 func (r chunkSource) ReadAll(ctx context.Context, chunks []*payload.ChunkRequest) {
 	f := r.f
-	bulk := &bulkRead{Fetcher: f, pending: make(map[int64]*payload.ChunkRequest, len(chunks))}
-	for _, w := range chunks {
-		bulk.pending[w.Chunk.ID] = w
+	bulk := &bulkRead{Fetcher: f, turns: make(map[int64]int, len(chunks)), pending: make(map[int64]*payload.ChunkRequest, len(chunks))}
+	for i, w := range chunks {
+		bulk.pending[w.Chunk.ID], bulk.turns[w.Chunk.ID] = w, i
 	}
 	var err error
 	if len(chunks) > 0 && f.beginWork() {
@@ -55,6 +55,7 @@ func (f *Fetcher) beginWork() bool {
 // bulkRead holds the state of one call of ReadAll.
 type bulkRead struct {
 	*Fetcher
+	turns     map[int64]int  // the order in which the reader needs the chunks, by row id
 	recent    *locationIndex // the moves that the file has not applied; nil until a pack is gone
 	pendingMu sync.Mutex
 	pending   map[int64]*payload.ChunkRequest // the chunks not yet delivered, by row id; guarded by pendingMu
@@ -130,6 +131,7 @@ func (r *bulkRead) planReads(ctx context.Context) (bucket.PackReads, error) {
 	if _, err := r.open(ctx); err != nil { // fail once here instead of in each request
 		return nil, err
 	}
+	slices.SortFunc(chunks, func(a, b bucketformat.Chunk) int { return r.turns[a.Row] - r.turns[b.Row] })
 	return bucket.PlanSparseReads(chunks, sizes), nil
 }
 

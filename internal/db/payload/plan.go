@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"io"
-	"maps"
 	"slices"
 	"sync"
 
@@ -44,7 +43,7 @@ const (
 type BulkUpstream interface {
 	// PrefersBulkReads reports whether this database benefits from bulk reads.
 	PrefersBulkReads() bool
-	// ReadAll fetches distinct chunks in any order. It returns once it has called [ChunkRequest.Deliver] on each chunk.
+	// ReadAll fetches distinct chunks, which are listed as they are needed, in any order. It returns once it has called [ChunkRequest.Deliver] on each chunk.
 	ReadAll(ctx context.Context, chunks []*ChunkRequest)
 }
 
@@ -529,15 +528,16 @@ func (s *Store) Prefetch(ctx context.Context, payloads []digest.Digest) (begun i
 		return len(payloads)
 	}
 	defer plan.Close()
-	missing, bytes := make(map[int64]*ChunkRequest), int64(0)
+	var missing []*ChunkRequest
+	isMissing, bytes := make(map[int64]bool), int64(0)
 	for isFull := false; !isFull && begun < len(payloads); begun++ {
 		for c := range plan.NewRead(payloads[begun], nil, Destination{}).chunks {
 			isFull = bytes+c.Size > s.memory.limit/downloadBudgetDivisor
 			if isFull {
 				break
 			}
-			if !c.IsLocal() && !s.cache.has(c.ID) && missing[c.ID] == nil {
-				missing[c.ID] = &ChunkRequest{Chunk: *c, done: make(chan struct{})}
+			if !c.IsLocal() && !s.cache.has(c.ID) && !isMissing[c.ID] {
+				missing, isMissing[c.ID] = append(missing, &ChunkRequest{Chunk: *c, done: make(chan struct{})}), true
 			}
 			bytes += c.Size
 		}
@@ -546,10 +546,10 @@ func (s *Store) Prefetch(ctx context.Context, payloads []digest.Digest) (begun i
 		return begun
 	}
 	defer s.loads.budget.Release(bytes)
-	plan.upstream.ReadAll(ctx, slices.Collect(maps.Values(missing)))
-	for row, w := range missing {
+	plan.upstream.ReadAll(ctx, missing)
+	for _, w := range missing {
 		if w.data != nil {
-			s.CacheChunk(row, w.data)
+			s.CacheChunk(w.Chunk.ID, w.data)
 		}
 	}
 	return begun
