@@ -41,6 +41,7 @@ func datasets() []dataset {
 			{"read again in another process", readElsewhere, 0, s},
 			{"read again in another process, beside a writer", besideWriter(readElsewhere), 0.6, s},
 			{"stat", stat, 0.3, s},
+			{"open, read and close", openReadAndClose, 0, s},
 			{"put", put(400, 1, 1), 3, s},
 			{"overwrite", overwrite, 0, s},
 			{"put, 16 callers", put(960, 16, 1), 0.5, s},
@@ -148,6 +149,22 @@ func (s *subject) readAll() time.Duration {
 func firstRead(s *subject) time.Duration {
 	s.reopen()
 	return s.readAll()
+}
+
+// openReadAndClose times what a short script pays: it opens the store for writing, reads one file, and closes the store.
+func openReadAndClose(s *subject) time.Duration {
+	const times = 50
+	_, isLimit := s.store.(*limit)
+	if isLimit {
+		return 0
+	}
+	s.reopen() // so that the first close has nothing to write
+	began := time.Now()
+	for _, o := range s.order[:times] {
+		s.reopen()
+		verify(o, s.read(o))
+	}
+	return time.Since(began) / times
 }
 
 func read(s *subject) time.Duration {

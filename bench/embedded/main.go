@@ -22,7 +22,7 @@ import (
 // readmeRows and readmeStores select the first table of docs/benchmarks.md, from which the README quotes.
 // The store "limit" is measured too, since one row's goal is relative to that store.
 const (
-	readmeRows   = `^(1 KB|100 KB|64 MiB): (read, the first time|read again|.*process, beside a writer|overwrite|(put|transaction|transaction in a guest)( from Python)?|put, 16 callers|put, 1,000 together)$`
+	readmeRows   = `^(1 KB|100 KB|64 MiB): (read, the first time|read again|open, read and close|.*process, beside a writer|overwrite|(put|transaction|transaction in a guest)( from Python)?|put, 16 callers|put, 1,000 together)$`
 	readmeStores = `Stardust|options|SQLite|versioned|limit`
 )
 
