@@ -289,6 +289,9 @@ func (db *DB) PurgeExcept(ctx context.Context, patterns []string, exempt []int64
 	}
 	matches := func(path string, directory bool) bool { return rules.Match(localname.Unescape(path), directory) }
 	selection := &tree.Selection{Match: matches, Pattern: !rules.OnlyPaths(), Exempt: exempt}
+	if rules.IsAnchored() {
+		selection.LeadsToMatch = func(directory string) bool { return rules.LeadsTo(localname.Unescape(directory)) }
+	}
 	report, err := db.forget(ctx, op, orZero(options), engine.ForgetOptions{Purge: selection})
 	if err != nil {
 		return nil, err

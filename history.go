@@ -207,8 +207,14 @@ type PathHistory struct {
 	// Name is the path's last element, empty for the starting directory.
 	Name string
 
+	pathHistoryDoor
 	tree     Tree
 	versions tree.PathHistory
+	// newest, if not zero, is the most versions that the histories beneath this one have.
+	newest int
+	// parent is nil if versions is complete. Otherwise it is the whole history of the directory above, from which further
+	// versions can be read.
+	parent tree.PathHistory
 }
 
 // PathVersion is a version of a node during the revisions in which it had a path.
@@ -246,8 +252,12 @@ func (h PathHistory) Resolve(path string) (PathHistory, error) {
 	err := h.tree.read(func(view *catalog.View) error {
 		names, err := tree.SplitPath(path)
 		for i := 0; err == nil && i < len(names); i++ {
-			h.Name = names[i]
-			h.versions, err = h.versions.Child(view, h.Name)
+			var own, versions tree.PathHistory
+			own, err = h.allVersions(view)
+			if err == nil {
+				versions, err = own.Child(view, names[i], h.newest)
+			}
+			h = h.child(own, names[i], versions)
 		}
 		return err
 	})
@@ -255,6 +265,22 @@ func (h PathHistory) Resolve(path string) (PathHistory, error) {
 		return PathHistory{}, withOp(opPathHistory, err)
 	}
 	return h, nil
+}
+
+// child returns the history of a name beneath h. own has all versions of h.
+func (h PathHistory) child(own tree.PathHistory, name string, versions tree.PathHistory) PathHistory {
+	child := PathHistory{Name: name, tree: h.tree, versions: versions, newest: h.newest}
+	if h.newest > 0 && len(versions) == h.newest {
+		child.parent = own
+	}
+	return child
+}
+
+func (h PathHistory) allVersions(view *catalog.View) (tree.PathHistory, error) {
+	if h.parent != nil {
+		return h.parent.Child(view, h.Name, 0)
+	}
+	return h.versions, nil
 }
 
 // Of narrows the history to the revisions in which the given entity had the path. Resolve and Children on the
@@ -285,10 +311,16 @@ func (h PathHistory) Versions() []PathVersion {
 // memory, plus all versions of one name. An error ends the iteration.
 func (h PathHistory) Children(from string) iter.Seq2[PathHistory, error] {
 	return func(yield func(PathHistory, error) bool) {
+		var own tree.PathHistory
 		for next, more := from, true; more; more = next != "" {
 			var page []tree.PathHistory
 			err := h.tree.read(func(view *catalog.View) (err error) {
-				page, next, err = h.versions.Children(view, next)
+				if own == nil {
+					own, err = h.allVersions(view)
+				}
+				if err == nil {
+					page, next, err = own.Children(view, next, h.newest)
+				}
 				return err
 			})
 			if err != nil {
@@ -296,7 +328,7 @@ func (h PathHistory) Children(from string) iter.Seq2[PathHistory, error] {
 				return
 			}
 			for _, versions := range page {
-				if !yield(PathHistory{versions[0].Name, h.tree, versions}, nil) {
+				if !yield(h.child(own, versions[0].Name, versions), nil) {
 					return
 				}
 			}
@@ -506,27 +538,17 @@ func (db *DB) FinishedRuns() (runs []FinishedRun, err error) {
 // entries of one run share a slice. Here, the changes that one program has made on a mount without a pause are a run too.
 // It returns StatusClosed after Close, and is safe for concurrent use.
 func (db *DB) RunRevisions() (map[int64][]int64, error) {
-	byID, runs := make(map[string][]int64), make(map[int64][]int64)
+	runs := make(map[int64][]int64)
 	err := db.viewLatest(context.Background(), true, func(v *catalog.View) error {
-		rows, err := tree.RunRows(v)
-		gaps, failed := v.Gaps()
-		add := func(id string, revision int64) {
-			if !gaps.Has(revision) {
-				byID[id] = append(byID[id], revision)
+		inView := func(fn func(*catalog.View) error) error { return fn(v) }
+		all, err := tree.NewRunIndex(inView, catalog.LatestRevision-1).RunsSince(0, catalog.LatestRevision)
+		for _, run := range all {
+			for _, revision := range run {
+				runs[revision] = run
 			}
 		}
-		for _, row := range rows {
-			add(row.ID, row.Revision)
-		}
-		return cmp.Or(err, failed, tree.EachBurstCommit(v, add))
+		return err
 	})
-	for _, run := range byID {
-		slices.Sort(run)
-		run = slices.Compact(run)
-		for _, revision := range run {
-			runs[revision] = run
-		}
-	}
 	return runs, withOp("runs", err)
 }
 

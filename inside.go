@@ -26,6 +26,8 @@ type (
 	dbDoor    = inside.Door[dbInside]
 	treeDoor  = inside.Door[treeInside]
 	batchDoor = inside.Door[batchInside]
+
+	pathHistoryDoor = inside.Door[pathHistoryInside]
 )
 
 // dbInside has the further methods of a DB. Those with an unnamed receiver need no database; see [inside.Functions].
@@ -99,6 +101,15 @@ func (i dbInside) RetryInTurn(ctx context.Context, try func(context.Context) (is
 // CodeNameTaken.
 func (i dbInside) StoreTag(ctx context.Context, tag tree.Tag, mayMove bool) error {
 	return i.db.setTag(ctx, tag, mayMove)
+}
+
+// StoredTag is [tree.LookUpTag].
+func (i dbInside) StoredTag(name string) (tag *tree.Tag, _ error) {
+	err := i.db.viewLatest(context.Background(), false, func(v *catalog.View) (err error) {
+		tag, err = tree.LookUpTag(v, name)
+		return err
+	})
+	return tag, withOp("tags", err)
 }
 
 // StoredTags is [DB.Tags] with all fields of each tag.
@@ -467,4 +478,99 @@ func (dbInside) RemoveSlot(s []seal.Slot, number int) ([]seal.Slot, error) {
 		return nil, withOp(opRemoveKey, conflictError("", "key %d is the last one; without it nobody could open the database", number))
 	}
 	return left, nil
+}
+
+// The methods below read a part of the history without the rest. None of them catches up with a bucket.
+
+func (i dbInside) readLocal(fn func(*catalog.View) error) error {
+	return withOp(opHistory, i.db.view(context.Background(), catalog.LatestRevision, true, fn))
+}
+
+// RunIndex returns an empty index of the runs up to a revision.
+func (i dbInside) RunIndex(until int64) *tree.RunIndex { return tree.NewRunIndex(i.readLocal, until) }
+
+// RecentTags is [tree.RecentTags].
+func (i dbInside) RecentTags() (tags []tree.Tag, after int64, _ error) {
+	err := i.readLocal(func(v *catalog.View) (err error) {
+		tags, after, err = tree.RecentTags(v)
+		return err
+	})
+	return tags, after, err
+}
+
+// ForgottenRanges returns all ranges of forgotten revisions.
+func (i dbInside) ForgottenRanges() (gaps catalog.Gaps, _ error) {
+	err := i.readLocal(func(v *catalog.View) (err error) {
+		gaps, err = v.Gaps()
+		return err
+	})
+	return gaps, err
+}
+
+// CommitsBefore yields the ids of the transactions before a revision, the newest first, without reading their facts.
+func (i dbInside) CommitsBefore(ctx context.Context, revision int64) iter.Seq2[int64, error] {
+	return i.commitsFrom(ctx, revision, (*catalog.View).CommitBefore)
+}
+
+// CommitsAfter yields the ids of the transactions after a revision, in order, without reading their facts.
+func (i dbInside) CommitsAfter(ctx context.Context, revision int64) iter.Seq2[int64, error] {
+	return i.commitsFrom(ctx, revision, (*catalog.View).CommitAfter)
+}
+
+func (i dbInside) commitsFrom(ctx context.Context, start int64, step func(*catalog.View, int64) (int64, error)) iter.Seq2[int64, error] {
+	return func(yield func(int64, error) bool) {
+		for id := start; ; {
+			err := i.db.view(ctx, catalog.LatestRevision, false, func(v *catalog.View) (err error) {
+				id, err = step(v, id)
+				return err
+			})
+			if err != nil {
+				yield(0, withOp(opHistory, err))
+			}
+			if err != nil || id == 0 || !yield(id, nil) {
+				return
+			}
+		}
+	}
+}
+
+// CountVersions returns the length of a node's [Tree.History].
+func (i treeInside) CountVersions(entity int64) (count int64, _ error) {
+	err := i.v.readSingleQuery(func(v *catalog.View) (err error) {
+		count, err = v.CountVersions(entity)
+		return err
+	})
+	return count, withOp(opHistory, err)
+}
+
+// pathHistoryInside has the further methods of a PathHistory.
+type pathHistoryInside struct{ h PathHistory }
+
+// For implements what [inside.Of] asks for.
+func (pathHistoryInside) For(h PathHistory) pathHistoryInside { return pathHistoryInside{h} }
+
+// NewestBeneath makes Resolve and Children return histories with at most so many of their newest versions. Do not call
+// [PathHistory.Of] on those.
+func (i pathHistoryInside) NewestBeneath(count int) PathHistory {
+	i.h.newest = count
+	return i.h
+}
+
+// MayLackVersions reports whether the path may have had earlier versions than those in the history.
+func (i pathHistoryInside) MayLackVersions() bool { return i.h.parent != nil }
+
+// Newest reads a history that may lack versions again, with so many of its newest ones, or with all for zero.
+func (i pathHistoryInside) Newest(count int) (PathHistory, error) {
+	h := i.h
+	if h.parent == nil {
+		return h, nil
+	}
+	err := h.tree.read(func(view *catalog.View) (err error) {
+		h.versions, err = h.parent.Child(view, h.Name, count)
+		return err
+	})
+	if count == 0 || len(h.versions) < count {
+		h.parent = nil
+	}
+	return h, withOp(opPathHistory, err)
 }

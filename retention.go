@@ -419,10 +419,8 @@ type Series struct {
 // returns the errors of [DB.Retention].
 func (db *DB) Series(ctx context.Context, zone *time.Location) (list []Series, err error) {
 	err = db.runCancelableCall(ctx, "series", func(ctx context.Context) error {
-		choice, err := db.engine().ChooseRetainedRevisions(ctx, engine.ForgetOptions{UsesStoredRules: true, Zone: zone})
-		if err == nil {
-			list = newSeries(choice.Series)
-		}
+		series, err := db.engine().Series(ctx, zone)
+		list = newSeries(series)
 		return err
 	})
 	return list, err

@@ -60,7 +60,7 @@ func (i treeInside) Search(path string, filter Filter, options *FindOptions) (*s
 			if err != nil {
 				return err
 			}
-			return fn(t)
+			return t.Interruptible(pinned.context(), fn)
 		})
 	}
 	return s, nil
@@ -101,7 +101,7 @@ func (b *Batch) treeLender() treeLender {
 				if err != nil {
 					return err
 				}
-				err = fn(query.WithEdits(view, staging.Tree(), b.firstQueryTime))
+				err = query.WithEdits(view, staging.Tree(), b.firstQueryTime).Interruptible(b.tree.context(), fn)
 				isQueryCanceled := errors.Is(err, context.Canceled) && b.tree.context().Err() == nil
 				if tree.Refused(err) || isQueryCanceled { // neither ends the batch
 					refusal, err = err, nil

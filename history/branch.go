@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"path"
-	"slices"
 	"strings"
 
 	"github.com/stardustdb/stardust"
@@ -183,12 +182,11 @@ func temporaryPathBeside(branch string) string {
 // checkTagIsUnaltered refuses a name that is a tag, if a replay has changed what the source of a merge has there.
 // tagged is the tree that the name stands for.
 func checkTagIsUnaltered(db *stardust.DB, name string, tagged stardust.Tree, source string) error {
-	tags, err := inside.Of(db).StoredTags()
-	i := slices.IndexFunc(tags, func(t tree.Tag) bool { return t.Name == strings.TrimSpace(name) })
-	if err != nil || i < 0 {
+	tag, err := inside.Of(db).StoredTag(strings.TrimSpace(name))
+	if tag == nil {
 		return err
 	}
-	for _, entity := range tags[i].Altered {
+	for _, entity := range tag.Altered {
 		branch, err := reads.PathIn(tagged, entity)
 		if reads.IsAbsent(err) {
 			continue

@@ -22,6 +22,7 @@ package history
 import (
 	"cmp"
 	"context"
+	"iter"
 	"slices"
 
 	"github.com/stardustdb/stardust"
@@ -59,6 +60,8 @@ type branchGraph struct {
 	batch     *stardust.Batch
 
 	tags []tree.Tag
+	// fixedOrigins, if not nil, is the result of origins, for a graph whose tags and tree stay as they are.
+	fixedOrigins map[int64][]tree.Origin
 }
 
 // graphInBatch returns the graph that a batch sees. Its changes become edits of that batch.
@@ -141,52 +144,79 @@ func (g *branchGraph) present(directory int64, in *tree.Tag) int64 {
 	return replacement
 }
 
-// targetsOf returns the directories that have the base of a branch, the one that its tag names first. Some may be gone.
-func (g *branchGraph) targetsOf(branch *tree.Tag) (directories []int64) {
-	if branch.Target == nil {
-		return nil
-	}
-	var found []tree.Target
-	add := func(target tree.Target, in *tree.Tag) {
-		target.Directory = g.present(target.Directory, in)
-		for _, has := range append([]tree.Target{target}, target.Former...) {
-			if has.Directory != branch.Branch && !slices.Contains(directories, has.Directory) {
-				found, directories = append(found, has), append(directories, has.Directory)
-			}
-		}
-	}
-	add(*branch.Target, branch)
-	origins := g.origins()
-	for i := 0; i < len(found); i++ { // add appends
-		has := found[i]
-		isMadeWithBase := func(other *tree.Tag) bool {
-			for _, origin := range origins[other.Branch] {
-				if origin.Directory == has.Directory || origin.Directory == branch.Branch {
-					return origin.Directory == has.Directory && has.HasBaseAt(origin.Revision)
+// targetsOf yields the directories that have the base of a branch, the one that its tag names first. Some may be gone.
+// Only the later ones take a look at the other branches.
+func (g *branchGraph) targetsOf(branch *tree.Tag) iter.Seq[int64] {
+	return func(yield func(int64) bool) {
+		var found []tree.Target
+		isFound := map[int64]bool{branch.Branch: true}
+		add := func(target tree.Target, in *tree.Tag) (more bool) {
+			target.Directory = g.present(target.Directory, in)
+			for _, has := range append([]tree.Target{target}, target.Former...) {
+				if isFound[has.Directory] {
+					continue
+				}
+				found, isFound[has.Directory] = append(found, has), true
+				if !yield(has.Directory) {
+					return false
 				}
 			}
-			return false
+			return true
 		}
-		for j := range g.tags {
-			other := &g.tags[j]
-			switch {
-			case isMadeWithBase(other):
-				add(tree.Target{Directory: other.Branch}, other)
-			case other.Target != nil && other.Branch == has.Directory && has.HasBaseAt(other.Revision):
-				add(*other.Target, other)
+		if branch.Target == nil || !add(*branch.Target, branch) {
+			return
+		}
+		origins := g.origins()
+		for i := 0; i < len(found); i++ { // add appends
+			for j := range g.tags {
+				other := &g.tags[j]
+				next := spreadOfBase(&found[i], branch.Branch, other, origins[other.Branch])
+				if next != nil && !add(*next, other) {
+					return
+				}
 			}
 		}
 	}
-	return directories
+}
+
+// isTargetOf reports whether a directory has the base of a branch.
+func (g *branchGraph) isTargetOf(branch *tree.Tag, directory int64) bool {
+	for target := range g.targetsOf(branch) {
+		if target == directory {
+			return true
+		}
+	}
+	return false
+}
+
+// spreadOfBase returns the directory to which another tag has taken the base of a branch from a directory that has it, or nil.
+// origins are those of the other tag.
+func spreadOfBase(has *tree.Target, branch int64, other *tree.Tag, origins []tree.Origin) *tree.Target {
+	i := slices.IndexFunc(origins, func(o tree.Origin) bool { return o.Directory == has.Directory || o.Directory == branch })
+	switch {
+	case i >= 0 && origins[i].Directory == has.Directory && has.HasBaseAt(origins[i].Revision):
+		return &tree.Target{Directory: other.Branch}
+	case other.Branch == has.Directory && has.HasBaseAt(other.Revision):
+		return other.Target
+	}
+	return nil
 }
 
 // origins returns the chain of origins of each branch that records one, with the present directories.
 func (g *branchGraph) origins() map[int64][]tree.Origin {
-	origins := make(map[int64][]tree.Origin)
+	if g.fixedOrigins != nil {
+		return g.fixedOrigins
+	}
+	origins, exists := make(map[int64][]tree.Origin), make(map[int64]bool)
 	for i, t := range g.tags {
 		chain := t.Origin.Chain()
-		for j := range chain {
-			chain[j].Directory = g.present(chain[j].Directory, &g.tags[i])
+		for j, origin := range chain {
+			if !exists[origin.Directory] {
+				_, exists[origin.Directory] = g.pathOf(origin.Directory)
+			}
+			if !exists[origin.Directory] {
+				chain[j].Directory = g.present(origin.Directory, &g.tags[i])
+			}
 			origins[t.Branch] = chain
 		}
 	}
@@ -209,7 +239,7 @@ func (g *branchGraph) ancestorsOf(directory int64) (ancestors []int64) {
 
 // presentTargetOf returns the path of the first existing directory that has a branch's base, and whether there is one.
 func (g *branchGraph) presentTargetOf(branch *tree.Tag) (string, bool) {
-	for _, directory := range g.targetsOf(branch) {
+	for directory := range g.targetsOf(branch) {
 		at, exists := g.pathOf(directory)
 		if exists {
 			return at, true
@@ -299,15 +329,13 @@ func (g *branchGraph) removeAbandonedTags() {
 // abandonedTags returns the automatic tags that nothing can bring back in force: their directories are gone, and their
 // revisions are forgotten.
 func (g *branchGraph) abandonedTags() []tree.Tag {
+	forgotten, err := inside.Of(g.db).ForgottenRanges()
+	g.Fail(err)
 	return slices.DeleteFunc(slices.Clone(g.tags), func(t tree.Tag) bool {
-		if !t.IsAutomatic {
+		if !t.IsAutomatic || !forgotten.Has(min(max(t.Revision, t.Undone), g.revision)) {
 			return true
 		}
 		_, exists := g.pathOf(t.Branch)
-		if exists {
-			return true
-		}
-		_, err := g.treeAt(max(t.Revision, t.Undone))
-		return !reads.IsForgotten(err)
+		return exists
 	})
 }

@@ -55,10 +55,16 @@ func BranchesInBatch(ctx context.Context, db *stardust.DB, batch *stardust.Batch
 }
 
 func (g *branchGraph) list() (all []BranchInfo, _ error) {
+	g.fixedOrigins = g.origins()
+	isListed := map[int64]bool{0: true} // only the first tag of a branch counts
 	for i := range g.tags {
 		tag := &g.tags[i]
+		if isListed[tag.Branch] {
+			continue
+		}
+		isListed[tag.Branch] = true
 		at, exists := g.pathOf(tag.Branch)
-		if tag.Branch == 0 || !exists || g.tagOf(tag.Branch).Name != tag.Name {
+		if !exists {
 			continue
 		}
 		tag = g.inEffect(tag)

@@ -13,6 +13,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/treepath"
 	"github.com/stardustdb/stardust/internal/history/follow"
+	"github.com/stardustdb/stardust/internal/history/reads"
 	"github.com/stardustdb/stardust/internal/inside"
 )
 
@@ -271,8 +272,8 @@ func (l *deletedNode) visit(yield func(*deletedNode) bool) (more bool) {
 
 // nameHistory is a name in a directory, with the nodes that have had it.
 type nameHistory struct {
-	path string // the absolute path that the name has now
-	past stardust.PathHistory
+	path string               // the absolute path that the name has now
+	past stardust.PathHistory // may have only the newest versions
 	last stardust.PathVersion // the name's last version; zero if no node has had the name
 }
 
@@ -288,6 +289,10 @@ func (s nameHistory) child(past stardust.PathHistory) nameHistory {
 // isTaken reports whether a node has the name now.
 func (s nameHistory) isTaken() bool { return s.last.Record.Entity != 0 && s.last.Until == 0 }
 
+// versionsPerName is how many versions of each name a search for deletions reads at first. Most names need only the last
+// one, and a second tells whether there are more.
+const versionsPerName = 2
+
 // deletionFinder finds the deleted nodes as of one revision.
 type deletionFinder struct{ tree stardust.Tree }
 
@@ -301,7 +306,7 @@ func newDeletionFinder(ctx context.Context, db *stardust.DB) (deletionFinder, er
 
 // historyAt returns the history of the last name of a path. The path may lie in a deleted directory.
 func (f deletionFinder) historyAt(path string) (nameHistory, error) {
-	root, err := f.tree.PathHistory(0, "")
+	root, err := reads.NewestAt(f.tree, 0, "", versionsPerName)
 	if err != nil {
 		return nameHistory{}, err
 	}
@@ -336,8 +341,12 @@ func (f deletionFinder) lookUp(directory nameHistory, name string) (found nameHi
 // directoryHistories returns the histories in which to look for a directory's children. A directory that was moved here brings
 // along the children deleted at its earlier paths, unless it has moved away again. The path's own history comes last.
 func (f deletionFinder) directoryHistories(directory nameHistory) ([]stardust.PathHistory, error) {
+	whole, err := inside.Of(directory.past).Newest(0)
+	if err != nil {
+		return nil, err
+	}
 	var sources []stardust.PathHistory
-	for _, stay := range follow.SplitIntoStays(directory.past.Versions()) {
+	for _, stay := range follow.SplitIntoStays(whole.Versions()) {
 		first, last := stay[0], stay[len(stay)-1]
 		movedOn := last.Until != 0 && !last.Removed
 		if !isDirectory(last) || movedOn {
@@ -350,7 +359,7 @@ func (f deletionFinder) directoryHistories(directory nameHistory) ([]stardust.Pa
 		if own[0].Revision == first.Since {
 			continue // the directory was created at this path
 		}
-		anywhere, err := f.tree.PathHistory(last.Record.Entity, "")
+		anywhere, err := reads.NewestAt(f.tree, last.Record.Entity, "", versionsPerName)
 		if err != nil {
 			return nil, err
 		}
@@ -406,9 +415,12 @@ func (f deletionFinder) deletedIn(directory nameHistory) ([]*deletedNode, error)
 // deletedAt returns the last node that had a name, with its deleted children. That node must have been removed.
 func (f deletionFinder) deletedAt(s nameHistory) (node *deletedNode, err error) {
 	node = &deletedNode{path: s.path, last: s.last}
-	all := follow.SplitIntoStays(s.past.Versions())
-	for _, v := range slices.Backward(all[len(all)-1]) {
-		if v.Record.Digest != s.last.Record.Digest {
+	for v, err := range reads.Backward(s.past) {
+		if err != nil {
+			return nil, err
+		}
+		isSameStay := node.written == 0 || v.Record.Entity == s.last.Record.Entity && v.Until == node.written
+		if !isSameStay || v.Record.Digest != s.last.Record.Digest {
 			break
 		}
 		node.written = v.Since

@@ -97,7 +97,7 @@ func (l *lineageSearch) addVersionsAtPath(at moveOrigin, from, to int) error {
 	for i := from; i < to; i++ {
 		past.taken[i] = true
 		for _, v := range past.stays[i] {
-			l.found = append(l.found, Version{Version: stardust.Version{Record: v.Record, Until: v.Until, Removed: v.Removed}, Since: v.Since})
+			l.found = append(l.found, versionAtPath(v))
 		}
 	}
 	for i := from; i < to; i++ {

@@ -5,12 +5,11 @@ import (
 	"context"
 	"errors"
 	"iter"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/history/reads"
+	"github.com/stardustdb/stardust/internal/inside"
 )
 
 // Entry is a line of the log: a commit, or all commits of one run.
@@ -59,55 +58,73 @@ func (o *LogOptions) eachEntry(ctx context.Context, db *stardust.DB, yield func(
 		return err
 	}
 	o.Until = min(cmp.Or(o.Until, latest.Revision()), latest.Revision())
-	l := runLog{db: db, options: ChangesOptions{Limit: o.Limit}}
-	if !o.Commits {
-		l.runs, err = db.RunRevisions()
-		for revision, run := range l.runs { // a run that goes on after Until ends there
-			after, _ := slices.BinarySearch(run, o.Until+1)
-			l.runs[revision] = run[:after]
-		}
-	}
-	err = cmp.Or(err, o.narrowToLast(ctx, db, l.runs))
-	if err != nil {
+	l := runLog{db: db, options: ChangesOptions{Limit: o.Limit}, runs: inside.Of(db).RunIndex(o.Until)}
+	if err := o.narrowToLast(ctx, &l); err != nil {
 		return err
 	}
-	var waiting *Entry // an entry that is held back until the next commit's time is known
-	for t, err := range db.Transactions(o.From) {
-		if waiting != nil {
-			waiting.Next = t.Time
-			if !yield(*waiting) {
-				return nil
-			}
-			waiting = nil
-		}
-		if err != nil || t.ID > o.Until {
+	for revision, err := range inside.Of(db).CommitsAfter(ctx, max(o.From, 1)-1) {
+		if err != nil || revision > o.Until {
 			return err
 		}
-		if !o.endsEntry(&t, l.runs) {
-			continue
-		}
-		entry := RunEntry{Entry: Entry{Transaction: t, Run: t.Run()}}
-		if o.Commits {
-			err = entry.add(ctx, db, &t, l.options)
-		} else {
-			err = l.addChanges(ctx, &entry)
-		}
-		if err != nil {
+		entry, err := o.entryEndingAt(ctx, &l, revision)
+		if err != nil || entry != nil && !yield(*entry) {
 			return err
 		}
-		_, gone := db.AsOf(t.ID) // a forget may have come since the commit was read, and left only some changes
-		entry.Transaction.Forgotten = t.Forgotten || errors.Is(gone, stardust.StatusNotFound)
-		waiting = &entry.Entry
-	}
-	if waiting != nil {
-		yield(*waiting)
 	}
 	return nil
 }
 
-// endsEntry reports whether commit t is the last commit of a log entry.
-func (o *LogOptions) endsEntry(t *stardust.Transaction, runs runIndex) bool {
-	return o.Commits || !t.Forgotten && runs.isLastOfRun(t.ID)
+// entryEndingAt returns the entry whose last commit is that of a revision, or nil.
+func (o *LogOptions) entryEndingAt(ctx context.Context, l *runLog, revision int64) (*Entry, error) {
+	ends, err := o.endsEntry(l, revision)
+	if err != nil || !ends {
+		return nil, err
+	}
+	t, err := reads.TransactionAt(l.db, revision)
+	if err != nil || t.ID == 0 {
+		return nil, err
+	}
+	entry := RunEntry{Entry: Entry{Transaction: t, Run: t.Run(), Next: timeAfter(l.db, revision)}}
+	if o.Commits {
+		err = entry.add(ctx, l.db, &t, l.options)
+	} else {
+		err = l.addChanges(ctx, &entry)
+	}
+	_, gone := l.db.AsOf(t.ID) // a forget may have come since the commit was read, and left only some changes
+	entry.Transaction.Forgotten = t.Forgotten || errors.Is(gone, stardust.StatusNotFound)
+	return &entry.Entry, err
+}
+
+// endsEntry reports whether the commit of a revision is the last commit of a log entry.
+func (o *LogOptions) endsEntry(l *runLog, revision int64) (bool, error) {
+	_, err := l.db.AsOf(revision)
+	switch {
+	case reads.IsForgotten(err) && o.Commits:
+		t, err := reads.TransactionAt(l.db, revision) // the log hides what remains of a purge
+		return t.ID != 0, err
+	case reads.IsForgotten(err):
+		return false, nil
+	case err != nil || o.Commits:
+		return true, err
+	}
+	run, err := l.runs.Of(revision)
+	return run[len(run)-1] == revision, err
+}
+
+// timeAfter returns the time of the commit that follows a revision. It is zero if there is none, or if the log cannot be read.
+func timeAfter(db *stardust.DB, revision int64) time.Time {
+	for next := range inside.Of(db).CommitsAfter(context.Background(), revision) {
+		_, errKept := db.AsOf(next)
+		at, errTime := db.RevisionTime(next)
+		if errKept == nil && errTime == nil {
+			return at.UTC()
+		}
+		for t := range inside.Of(db).LocalTransactions(revision + 1) { // the log hides some forgotten commits
+			return t.Time
+		}
+		break
+	}
+	return time.Time{}
 }
 
 // add adds the changes of one of the entry's transactions.
@@ -136,41 +153,27 @@ func (e *Entry) add(ctx context.Context, db *stardust.DB, t *stardust.Transactio
 	return nil
 }
 
-// narrowToLast raises o.From so that only the newest o.Last entries remain. It searches backward in growing steps, so the
-// commits that it reads are in proportion to those entries.
-func (o *LogOptions) narrowToLast(ctx context.Context, db *stardust.DB, runs runIndex) error {
+// narrowToLast raises o.From so that only the newest o.Last entries remain.
+func (o *LogOptions) narrowToLast(ctx context.Context, l *runLog) error {
 	if o.Last == 0 {
 		return nil
 	}
-	for span := int64(min(o.Last, 1<<20)) * 4; ; span *= 4 {
-		from := max(o.From, o.Until-span)
-		var ends []int64
-		for t, err := range transactionsBetween(db, from-1, o.Until) {
-			err = cmp.Or(err, ctx.Err())
-			if err != nil {
-				return err
-			}
-			if o.endsEntry(&t, runs) {
-				ends = append(ends, t.ID)
-			}
+	entries := 0
+	for revision, err := range inside.Of(l.db).CommitsBefore(ctx, o.Until+1) {
+		if err != nil || revision < o.From {
+			return err
 		}
-		if len(ends) >= o.Last {
-			o.From = ends[len(ends)-o.Last]
-			return nil
+		ends, err := o.endsEntry(l, revision)
+		if ends {
+			entries++
 		}
-		if from == o.From {
-			return nil
+		if err != nil || entries == o.Last {
+			o.From = revision
+			return err
 		}
 	}
+	return nil
 }
-
-const (
-	// maxScopeVersions bounds the versions that Commits reads to find a scope's revisions.
-	// For a scope with more, it goes through the log.
-	maxScopeVersions = 20_000
-	// logPage is how many transactions are in memory when going through the log backward.
-	logPage = 128
-)
 
 // Commit is a transaction with what it did.
 type Commit struct {
@@ -186,103 +189,24 @@ type Commit struct {
 // safe for concurrent use.
 func Commits(ctx context.Context, db *stardust.DB, before int64, options *ChangesOptions) iter.Seq2[Commit, error] {
 	return func(yield func(Commit, error) bool) {
-		transactions := transactionsBackward(ctx, db, before)
-		if options != nil && absolutePath(options.Scope.Path) != "" {
-			revisions, all, err := revisionsBeneath(db.Tree().WithContext(ctx), options.Scope.Path)
-			if err != nil {
-				yield(Commit{}, err)
-				return
-			}
-			if all {
-				n, _ := slices.BinarySearch(revisions, before)
-				transactions = transactionsBackwardAmong(db, revisions[:n])
-			}
+		if _, err := db.Snapshot(); err != nil { // this catches up with a bucket
+			yield(Commit{}, err)
+			return
 		}
-		for t, err := range transactions {
-			c := Commit{Transaction: t}
+		path := cmp.Or(options, new(ChangesOptions)).Scope.Path
+		for revision, err := range candidatesBefore(ctx, db, path, before, func(*logWindow) error { return nil }) {
+			var c Commit
 			if err == nil {
-				c.Changes, err = ChangesOf(ctx, db, &t, options)
+				c.Transaction, err = reads.TransactionAt(db, revision)
+			}
+			if err == nil && c.Transaction.ID == 0 {
+				continue
+			}
+			if err == nil {
+				c.Changes, err = ChangesOf(ctx, db, &c.Transaction, options)
 			}
 			if !yield(c, err) || err != nil {
 				return
-			}
-		}
-	}
-}
-
-// revisionsBeneath returns the revisions that began or ended a version at or beneath a path, in order. all is false
-// if it gave up after maxScopeVersions.
-func revisionsBeneath(tree stardust.Tree, path string) (revisions []int64, all bool, err error) {
-	tree, unpin, err := tree.Pin()
-	if err != nil {
-		return nil, false, err
-	}
-	defer unpin()
-	top, err := tree.PathHistory(0, path)
-	found, read := make(map[int64]bool), 0
-	for stack := []stardust.PathHistory{top}; err == nil && len(stack) > 0; {
-		past := stack[len(stack)-1]
-		stack = stack[:len(stack)-1]
-		versions := past.Versions()
-		for _, v := range versions {
-			found[v.Since], found[v.Until] = true, true
-		}
-		if !slices.ContainsFunc(versions, isDirectory) {
-			continue
-		}
-		for child, err := range past.Children("") {
-			if read += len(child.Versions()); err != nil || read > maxScopeVersions {
-				return nil, false, err
-			}
-			stack = append(stack, child)
-		}
-	}
-	delete(found, 0)
-	return slices.Sorted(maps.Keys(found)), err == nil, err
-}
-
-func isDirectory(v stardust.PathVersion) bool { return v.Record.Kind == stardust.KindDirectory }
-
-// transactionsBackwardAmong yields the transactions of some revisions, the last first.
-func transactionsBackwardAmong(db *stardust.DB, revisions []int64) iter.Seq2[stardust.Transaction, error] {
-	return func(yield func(stardust.Transaction, error) bool) {
-		for _, revision := range slices.Backward(revisions) {
-			if t, err := reads.TransactionAt(db, revision); (err != nil || t.ID != 0) && !yield(t, err) {
-				return
-			}
-		}
-	}
-}
-
-// transactionsBackward yields the transactions before a revision, the last first.
-func transactionsBackward(ctx context.Context, db *stardust.DB, before int64) iter.Seq2[stardust.Transaction, error] {
-	return func(yield func(stardust.Transaction, error) bool) {
-		// Entities take numbers too, and forgetting leaves gaps, so a span may be empty.
-		for end, span := before, int64(logPage); end > 1; {
-			from := max(1, end-span)
-			var page []stardust.Transaction
-			for t, err := range db.Transactions(from) {
-				if err == nil {
-					err = ctx.Err()
-				}
-				if err != nil {
-					yield(t, err)
-					return
-				}
-				if t.ID >= end {
-					break
-				}
-				if page = append(page, t); len(page) > logPage {
-					from, page = page[0].ID+1, page[1:]
-				}
-			}
-			for _, t := range slices.Backward(page) {
-				if !yield(t, nil) {
-					return
-				}
-			}
-			if end, span = from, span*2; len(page) > logPage/2 {
-				span = logPage
 			}
 		}
 	}

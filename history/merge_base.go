@@ -94,7 +94,7 @@ func (g *branchGraph) isCatchingUp(source, target int64) bool {
 	case branch.Target == nil && g.tagOf(source) == nil:
 		return true
 	}
-	return slices.Index(g.targetsOf(branch), source) == 0 || slices.Contains(g.ancestorsOf(target), source)
+	return slices.Index(slices.Collect(g.targetsOf(branch)), source) == 0 || slices.Contains(g.ancestorsOf(target), source)
 }
 
 // pinBranchSides sets and pins m.base and m.head.
@@ -136,16 +136,15 @@ func (m *merge) checkTargetHasBase(g *branchGraph, branch *tree.Tag, target int6
 	if !isRecorded {
 		branch.Target = g.findTargetByContent(m.base, target)
 	}
-	targets := g.targetsOf(branch)
 	switch {
 	case branch.Target == nil:
 		return m.unclearBaseError(branch, fmt.Sprintf("it did not equal %q at its tag", shownPath(m.target)))
-	case !slices.Contains(targets, target):
+	case !g.isTargetOf(branch, target):
 		return m.otherTargetError(g, branch)
 	case isRecorded:
 		return nil
 	}
-	for _, directory := range slices.Compact([]int64{targets[0], target}) {
+	for _, directory := range slices.Compact([]int64{slices.Collect(g.targetsOf(branch))[0], target}) {
 		revision := g.findUnrecordedMerge(m.base, branch.Branch, directory)
 		if revision != 0 {
 			return m.unclearBaseError(branch, fmt.Sprintf("revision %d seems to have merged it without moving its tag", revision))
@@ -291,7 +290,7 @@ func (m *merge) markTags(g *branchGraph, target int64) {
 		namesTarget := func(t tree.Tag) bool {
 			return t.Target != nil && t.Target.Directory == target || t.Origin != nil && t.Origin.Directory == target
 		}
-		return source.Target == nil || g.tagOf(target) != nil || slices.ContainsFunc(g.tags, namesTarget) || slices.Contains(g.targetsOf(g.inEffect(source)), target)
+		return source.Target == nil || g.tagOf(target) != nil || slices.ContainsFunc(g.tags, namesTarget) || g.isTargetOf(g.inEffect(source), target)
 	}
 	for _, tag := range slices.Clone(g.tags) {
 		marked := tag

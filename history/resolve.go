@@ -12,6 +12,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/parse"
+	"github.com/stardustdb/stardust/internal/history/reads"
 	"github.com/stardustdb/stardust/internal/inside"
 )
 
@@ -60,6 +61,10 @@ func Resolve(db *stardust.DB, name string, now time.Time) (int64, error) {
 
 // revisionInEffect returns the revision that a tag stands for, given the stored one.
 func revisionInEffect(db *stardust.DB, name string, stored int64) (int64, error) {
+	named, err := inside.Of(db).StoredTag(name)
+	if named == nil || len(named.Fallbacks) == 0 {
+		return stored, err
+	}
 	tags, err := inside.Of(db).StoredTags()
 	g := &branchGraph{ctx: context.Background(), db: db, revision: math.MaxInt64, now: treeLocator{db.Tree()}, tags: tags}
 	tag := g.inEffect(g.tagNamed(name))
@@ -84,12 +89,7 @@ func Number(name string) (revision int64, ok bool) {
 // and with an offset in an hour that the clocks repeat. Of commits that have the same time,
 // only the last can be found by it. It is safe for concurrent use.
 func Timestamp(db *stardust.DB, revision int64, committed time.Time) string {
-	var following time.Time
-	for next := range db.Transactions(revision + 1) { // a log that cannot be read costs only the fraction
-		following = next.Time
-		break
-	}
-	return parse.FormatTime(committed, following)
+	return parse.FormatTime(committed, timeAfter(db, revision)) // a log that cannot be read costs only the fraction
 }
 
 // Previous returns the last readable revision that has a path as it was before its latest change.
@@ -161,11 +161,14 @@ func relativePath(path string) string {
 // lastOtherVersion returns the last readable revision at which a path had another kind or content than the node now,
 // or zero.
 func lastOtherVersion(ctx context.Context, db *stardust.DB, path string, now *stardust.Record) (int64, error) {
-	past, err := db.Tree().WithContext(ctx).PathHistory(0, relativePath(path))
+	past, err := reads.NewestAt(db.Tree().WithContext(ctx), 0, relativePath(path), reads.FirstVersions)
 	if err != nil {
 		return 0, err
 	}
-	for _, v := range slices.Backward(past.Versions()) {
+	for v, err := range reads.Backward(past) {
+		if err != nil {
+			return 0, err
+		}
 		if v.Until == 0 || v.Record.Kind == now.Kind && v.Record.Digest == now.Digest {
 			continue
 		}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"iter"
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/stardustdb/stardust"
@@ -33,43 +34,51 @@ type RunEntry struct {
 // Runs is [Commits] with one entry for all commits of a run. It yields those that end before a revision,
 // or all for zero. What remains of forgotten commits is counted with the next kept one.
 func Runs(ctx context.Context, db *stardust.DB, before int64, options *ChangesOptions) iter.Seq2[RunEntry, error] {
+	return runLog{db: db, withUnchanged: true}.entriesBefore(ctx, before, options)
+}
+
+// RunsWithChanges is [Runs] without the entries that have changed nothing in the scope. It does not look at the revisions
+// that only have a tag.
+func RunsWithChanges(ctx context.Context, db *stardust.DB, before int64, options *ChangesOptions) iter.Seq2[RunEntry, error] {
+	return runLog{db: db}.entriesBefore(ctx, before, options)
+}
+
+// entriesBefore implements [Runs].
+func (l runLog) entriesBefore(ctx context.Context, before int64, options *ChangesOptions) iter.Seq2[RunEntry, error] {
 	return func(yield func(RunEntry, error) bool) {
-		l := runLog{db: db, options: *cmp.Or(options, new(ChangesOptions)), tags: make(map[int64][]string)}
-		ends, err := l.candidateTransactions(ctx, before)
+		latest, err := l.db.Snapshot()
 		if err != nil {
 			yield(RunEntry{}, err)
 			return
 		}
-		for t, err := range ends {
-			entry := RunEntry{Entry: Entry{Transaction: t, Run: t.Run()}, First: t.ID}
-			if err == nil && !t.Forgotten {
-				err = cmp.Or(l.addChanges(ctx, &entry), l.addTags(ctx, &entry))
+		l := l // each iteration reads anew
+		l.options, l.runs, l.onlyTagged = *cmp.Or(options, new(ChangesOptions)), inside.Of(l.db).RunIndex(latest.Revision()), make(map[int64]bool)
+		end := min(cmp.Or(before, math.MaxInt64), latest.Revision()+1)
+		for revision, err := range candidatesBefore(ctx, l.db, l.options.Scope.Path, end, l.moveToEnds) {
+			var entry RunEntry
+			if err == nil {
+				entry, err = l.entryAt(ctx, revision)
 			}
-			if !yield(entry, err) || err != nil {
+			isWanted := entry.Changes.Total > 0 || l.withUnchanged && entry.Transaction.ID != 0
+			if (isWanted || err != nil) && !yield(entry, err) || err != nil {
 				return
 			}
 		}
 	}
 }
 
-// runLog holds the runs and tags that one call of Runs or Log needs to build its entries.
+// runLog holds the runs and tags that one call of Runs or Log has read to build its entries.
 type runLog struct {
-	db      *stardust.DB
-	options ChangesOptions
-	runs    runIndex
-	tags    map[int64][]string
-}
-
-// runIndex maps each revision of a run to all revisions of that run; see [stardust.DB.RunRevisions].
-type runIndex map[int64][]int64
-
-// revisionsOfRun returns all revisions of the run that a revision belongs to. For a commit outside a run it returns only that
-// revision.
-func (r runIndex) revisionsOfRun(revision int64) []int64 {
-	if r[revision] == nil {
-		return []int64{revision}
-	}
-	return r[revision]
+	db            *stardust.DB
+	options       ChangesOptions
+	withUnchanged bool // entries without changes are wanted too
+	withoutTags   bool
+	runs          *tree.RunIndex
+	// tags has the names of the tags, for the revisions after tagsAfter. It is nil until it is needed.
+	tags      map[int64][]string
+	tagsAfter int64
+	// onlyTagged has the tagged revisions whose entries are known to have no changes in the scope.
+	onlyTagged map[int64]bool
 }
 
 // runID returns the id of a commit's run or burst, or "" if the commit stands alone.
@@ -81,46 +90,99 @@ func runID(t *stardust.Transaction) string {
 	return run.ID
 }
 
-// candidateTransactions reads the runs and tags, and returns the transactions that may have an entry, the last first.
-func (l *runLog) candidateTransactions(ctx context.Context, before int64) (iter.Seq2[stardust.Transaction, error], error) {
-	latest, errLatest := l.db.Snapshot()
-	tags, errTags := l.db.Tags()
-	runs, errRuns := l.db.RunRevisions()
-	if err := cmp.Or(errLatest, errTags, errRuns); err != nil {
-		return nil, err
-	}
-	l.runs = runs
-	for _, tag := range tags {
-		l.tags[tag.Revision] = append(l.tags[tag.Revision], tag.Name)
-	}
-	if before == 0 { // a run may have gone on since the snapshot
-		before = slices.Max(slices.AppendSeq([]int64{latest.Revision()}, maps.Keys(runs))) + 1
-	}
-	if absolutePath(l.options.Scope.Path) == "" {
-		return transactionsBackward(ctx, l.db, before), nil
-	}
-	revisions, all, err := revisionsBeneath(l.db.Tree().WithContext(ctx), l.options.Scope.Path)
-	if err != nil || !all {
-		return transactionsBackward(ctx, l.db, before), err
-	}
-	ends := slices.Collect(maps.Keys(l.tags))
-	for _, revision := range revisions {
-		kept, err := l.db.KeptFrom(revision)
-		if err != nil {
-			return nil, err
+// maxSingleLookups is the most revisions of a window whose runs are found through their commits.
+const maxSingleLookups = 32
+
+// moveToEnds replaces the revisions of a window by their ends, and adds the tagged revisions if those are wanted.
+func (l *runLog) moveToEnds(w *logWindow) error {
+	if len(w.revisions) > maxSingleLookups {
+		if err := l.runs.ReadSince(w.revisions[0]); err != nil {
+			return err
 		}
-		run := l.runs.revisionsOfRun(kept.Revision())
-		ends = append(ends, run[len(run)-1])
 	}
-	slices.Sort(ends)
-	n, _ := slices.BinarySearch(ends, before)
-	return transactionsBackwardAmong(l.db, slices.Compact(ends[:n])), nil
+	ends := make(map[int64]bool)
+	for _, revision := range w.revisions {
+		kept, errKept := l.db.KeptFrom(revision)
+		run, errRun := l.runs.Of(kept.Revision())
+		if err := cmp.Or(errKept, errRun); err != nil {
+			return err
+		}
+		ends[run[len(run)-1]] = true
+	}
+	err := l.excludeEarlierRuns(w)
+	if err == nil && l.withUnchanged {
+		err = l.readTagsFrom(w.from)
+		for revision := range l.tags {
+			l.onlyTagged[revision] = revision >= w.from && !ends[revision]
+			ends[revision] = true
+		}
+	}
+	w.revisions = slices.Sorted(maps.Keys(ends))
+	return err
 }
 
-// isLastOfRun reports whether a kept revision is the last of its run, or stands alone.
-func (r runIndex) isLastOfRun(revision int64) bool {
-	run := r.revisionsOfRun(revision)
-	return run[len(run)-1] == revision
+// excludeEarlierRuns narrows a window until no run that began before it ends within it. The window cannot tell whether such
+// a run has changed the scope.
+func (l *runLog) excludeEarlierRuns(w *logWindow) error {
+	from := w.from
+	if from == 0 {
+		return nil
+	}
+	runs, err := l.runs.RunsSince(from, from-1)
+	for _, run := range runs {
+		if run[0] < from {
+			w.from = max(w.from, run[len(run)-1]+1)
+		}
+	}
+	return err
+}
+
+// readTagsFrom makes l.tags complete from a revision on.
+func (l *runLog) readTagsFrom(revision int64) error {
+	if l.withoutTags {
+		return nil
+	}
+	if l.tags == nil {
+		recent, after, err := inside.Of(l.db).RecentTags()
+		if err != nil {
+			return err
+		}
+		l.tags, l.tagsAfter = make(map[int64][]string), after
+		for _, tag := range recent {
+			l.tags[tag.Revision] = append(l.tags[tag.Revision], tag.Name)
+		}
+	}
+	if revision > l.tagsAfter || l.tagsAfter == 0 {
+		return nil
+	}
+	all, err := l.db.Tags()
+	l.tags, l.tagsAfter = make(map[int64][]string), 0
+	for _, tag := range all {
+		l.tags[tag.Revision] = append(l.tags[tag.Revision], tag.Name)
+	}
+	return err
+}
+
+// entryAt returns the entry of a revision. Its transaction is zero if the revision has no commit, or is an untagged one in
+// the middle of a run.
+func (l *runLog) entryAt(ctx context.Context, revision int64) (e RunEntry, err error) {
+	if l.runs.Has(revision) {
+		run, errRun := l.runs.Of(revision)
+		err = cmp.Or(errRun, l.readTagsFrom(revision))
+		if err != nil || run[len(run)-1] != revision && l.tags[revision] == nil {
+			return e, err
+		}
+	}
+	t, err := reads.TransactionAt(l.db, revision)
+	e = RunEntry{Entry: Entry{Transaction: t, Run: t.Run()}, First: t.ID}
+	if err != nil || t.ID == 0 || t.Forgotten {
+		return e, err
+	}
+	err = l.addChanges(ctx, &e)
+	if err == nil && (l.withUnchanged || e.Changes.Total > 0) {
+		err = l.addTags(ctx, &e)
+	}
+	return e, err
 }
 
 // commitsOfRun yields a run's kept commits, each preceded by what remains of the forgotten commits
@@ -145,25 +207,34 @@ func commitsOfRun(db *stardust.DB, run []int64, since int64) iter.Seq2[stardust.
 
 // addChanges adds to an entry the changes of all commits that are listed under it.
 func (l *runLog) addChanges(ctx context.Context, e *RunEntry) error {
-	if !l.runs.isLastOfRun(e.Transaction.ID) {
-		return nil
+	run, err := []int64{e.Transaction.ID}, error(nil)
+	if runID(&e.Transaction) != "" {
+		run, err = l.runs.Of(e.Transaction.ID)
 	}
-	for t, err := range commitsOfRun(l.db, l.runs.revisionsOfRun(e.Transaction.ID), l.options.Scope.Since) {
-		if err == nil {
-			err = e.add(ctx, l.db, &t, l.options)
-		}
+	if err != nil || run[len(run)-1] != e.Transaction.ID {
+		return err
+	}
+	for t, err := range commitsOfRun(l.db, run, l.options.Scope.Since) {
 		if err != nil {
 			return err
 		}
 		e.First = min(e.First, t.ID)
+		if l.onlyTagged[e.Transaction.ID] {
+			e.Changes.Counts = make(map[Action]int)
+			break
+		}
+		if err := e.add(ctx, l.db, &t, l.options); err != nil {
+			return err
+		}
 	}
 	return nil
 }
 
 func (l *runLog) addTags(ctx context.Context, e *RunEntry) error {
+	err := l.readTagsFrom(e.Transaction.ID)
 	tags := l.tags[e.Transaction.ID]
-	if tags == nil {
-		return nil
+	if err != nil || tags == nil {
+		return err
 	}
 	then, err := l.db.KeptFrom(e.Transaction.ID)
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/history/follow"
 	"github.com/stardustdb/stardust/internal/history/reads"
 	"github.com/stardustdb/stardust/internal/inside"
@@ -108,9 +109,13 @@ func (c *undoneCommit) plan(ctx context.Context, db *stardust.DB, o *UndoOptions
 		undoneCommit: c, top: absolutePath(o.Scope.Path), guard: o.Guard,
 		byPresent: make(map[int64]*undoneNode), followedDirectories: make(map[int64]*stardust.Record),
 	}
-	stored, errStored := inside.Of(db).TagsIn(now)
 	steps, errSteps := u.steps()
 	tags := tagUndo{c, u.restoredDirectories(), len(steps) > 0}
+	var stored []tree.Tag
+	var errStored error
+	if len(c.tags)+len(tags.restored) > 0 { // no other undo concerns a tag
+		stored, errStored = inside.Of(db).TagsIn(now)
+	}
 	movedBack, errTags := tags.movedBack(&branchGraph{ctx: ctx, db: db, revision: math.MaxInt64, now: treeLocator{now}, tags: stored})
 	err = cmp.Or(errStored, errSteps, errTags, u.Err)
 	switch {

@@ -32,12 +32,12 @@ type nodeField struct {
 
 // readCommitToUndo reads the commit of a revision, or its run, with the changes that the options select.
 func readCommitToUndo(ctx context.Context, db *stardust.DB, revision int64, o *UndoOptions) (*undoneCommit, error) {
-	var runs runIndex
-	var err error
+	run, err := []int64{revision}, error(nil)
 	if o.Run {
-		runs, err = db.RunRevisions()
+		latest, errLatest := db.Snapshot()
+		run, err = inside.Of(db).RunIndex(latest.Revision()).Of(revision)
+		err = cmp.Or(errLatest, err)
 	}
-	run := runs.revisionsOfRun(revision)
 	after, errAfter := db.AsOf(run[len(run)-1])
 	before, errBefore := db.KeptBefore(run[0])
 	last, errLast := reads.TransactionAt(db, run[len(run)-1])

@@ -47,8 +47,10 @@ func ChangeBefore(ctx context.Context, db *stardust.DB, before int64, path strin
 		return 0, err
 	}
 	err := db.ReadHistory(ctx, func() error {
-		for entry, err := range Runs(ctx, db, before, &ChangesOptions{Scope: Scope{Path: path}, Limit: 1}) {
-			isWork := absolutePath(path) == "" && changesTagsAsWork(&entry.Transaction)
+		isWhole := absolutePath(path) == ""
+		log := runLog{db: db, withUnchanged: isWhole, withoutTags: true}
+		for entry, err := range log.entriesBefore(ctx, before, &ChangesOptions{Scope: Scope{Path: path}, Limit: 1}) {
+			isWork := isWhole && changesTagsAsWork(&entry.Transaction)
 			if err == nil && entry.Changes.Total > 0 {
 				isWork, err = hasLastingWork(ctx, db, &entry, path)
 			}

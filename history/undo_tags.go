@@ -13,6 +13,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/db/commit"
@@ -37,12 +38,13 @@ func changesTagsAsWork(t *stardust.Transaction) bool {
 
 // readTagChanges fills u.tags. last is the last commit that is undone.
 func (u *undoneCommit) readTagChanges(db *stardust.DB, last *stardust.Transaction, o *UndoOptions) error {
+	selected := absolutePath(o.Scope.Path + "/" + o.Path)
+	writesTag := func(f stardust.Fact) bool { return f.Entity == 0 && strings.HasPrefix(f.Attribute, tree.TagPrefix) }
+	if !slices.ContainsFunc(last.Facts, writesTag) || len(u.changes) == 0 && (selected != "" || !changesTagsAsWork(last)) {
+		return nil
+	}
 	before, errBefore := inside.Of(db).TagsIn(u.before)
 	after, errAfter := inside.Of(db).TagsIn(u.after)
-	selected := absolutePath(o.Scope.Path + "/" + o.Path)
-	if len(u.changes) == 0 && (selected != "" || !changesTagsAsWork(last)) {
-		return cmp.Or(errBefore, errAfter)
-	}
 	isSelected := func(t *tree.Tag) bool {
 		if t.Target == nil {
 			return false
@@ -52,8 +54,11 @@ func (u *undoneCommit) readTagChanges(db *stardust.DB, last *stardust.Transactio
 	}
 	for _, tag := range before {
 		isWritten := func(f stardust.Fact) bool { return f.Entity == 0 && f.Attribute == tree.TagPrefix+tag.Name }
+		if !slices.ContainsFunc(last.Facts, isWritten) {
+			continue
+		}
 		c := tagChange{tag, (&branchGraph{tags: after}).tagNamed(tag.Name)}
-		if slices.ContainsFunc(last.Facts, isWritten) && (selected == "" || c.after == nil || isSelected(&tag) || isSelected(c.after)) {
+		if selected == "" || c.after == nil || isSelected(&tag) || isSelected(c.after) {
 			u.tags = append(u.tags, c)
 		}
 	}

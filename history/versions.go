@@ -62,6 +62,38 @@ func EntityVersions(ctx context.Context, db *stardust.DB, entity int64, scope Sc
 	})
 }
 
+// LastVersions returns the newest of a path's [Versions], or of the [EntityVersions] of the node there, the oldest first.
+// It asks isEnough after each version, from the newest, with the number of versions so far. It reads no others if those
+// are the versions of one file that has stayed in its place. Otherwise it reports false, and the caller needs all versions.
+//
+// It returns the errors of Versions, and is safe for concurrent use.
+func LastVersions(ctx context.Context, db *stardust.DB, path string, isEnough func(oldest Version, count int) bool) (last []Version, isFound bool, _ error) {
+	last, err := readConsistently(ctx, db, func() (found []Version, _ error) {
+		past, err := reads.NewestAt(db.Tree().WithContext(ctx), 0, absolutePath(path), reads.FirstVersions)
+		if err != nil {
+			return nil, err
+		}
+		var later stardust.PathVersion
+		for v, err := range reads.Backward(past) {
+			isInPlace := v.Since == v.Record.Revision && v.Until == later.Since && v.Record.Entity == cmp.Or(later.Record.Entity, v.Record.Entity)
+			if err != nil || !isInPlace {
+				return nil, err
+			}
+			later, found = v, append(found, versionAtPath(v))
+			if isEnough(found[len(found)-1], len(found)) {
+				slices.Reverse(found)
+				return Scope{}.locateVersions(ctx, db, found)
+			}
+		}
+		return nil, nil
+	})
+	return last, last != nil, err
+}
+
+func versionAtPath(v stardust.PathVersion) Version {
+	return Version{Version: stardust.Version{Record: v.Record, Until: v.Until, Removed: v.Removed}, Since: v.Since}
+}
+
 func wrapVersions(own []stardust.Version) []Version {
 	versions := make([]Version, len(own))
 	for i := range own {

@@ -1,14 +1,17 @@
 package programs
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/query"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -83,6 +86,57 @@ func TestOptionsSelectByRecordAndPath(t *testing.T) {
 	if found[0].Attributes != nil {
 		t.Errorf("the attributes are %v", found[0].Attributes)
 	}
+}
+
+func TestAPatternFindsItsPathsFromAnyStart(t *testing.T) {
+	t.Parallel()
+	_, tree := openAt(t, newPath(t), nil)
+	putAll(t, tree, "/a/b/x", "", "/a/c/x", "", "/b/x", "", "/Cafe\u0301/b/x", "")
+	for pattern, want := range map[string]string{
+		"/a/b/*": "/a/b/x", "a/*/x": "/a/b/x /a/c/x", "*/b/x": "/Cafe\u0301/b/x /a/b/x /b/x", "{a/c,b}/x": "/a/c/x /b/x", "/Caf\u00e9/*/*": "/Cafe\u0301/b/x",
+	} {
+		wantFound(t, tree, nil, &stardust.FindOptions{Path: pattern}, want)
+	}
+	matches, err := findAll(tree, "/a", nil, &stardust.FindOptions{Path: "b/*"})
+	if err != nil || len(matches) != 1 || matches[0].Path != "/a/b/x" {
+		t.Errorf("b/* in /a finds %v, %v", matches, err)
+	}
+}
+
+// impatient is a context that ends after it has been asked so many times.
+type impatient struct {
+	context.Context //nolint:containedctx // it is a context
+	left            atomic.Int64
+}
+
+func (c *impatient) Err() error {
+	if c.left.Add(-1) < 0 {
+		return context.Canceled
+	}
+	return nil
+}
+
+func TestAScanForAWordPassesLineBreaksAndEndsWithItsContext(t *testing.T) {
+	t.Parallel()
+	_, tree := openAt(t, newPath(t), nil)
+	pairs := []string{"/quote", `text "one\nsay \"hi\"\ttwo\\three"`}
+	for i := range 3000 {
+		pairs = append(pairs, fmt.Sprint("/d/", i), `text "first line\nsecond line"`)
+	}
+	putAll(t, tree, pairs...)
+	withWord := func(word string) *stardust.FindOptions {
+		return &stardust.FindOptions{FrontEnd: query.FrontEndOptions{Words: []string{word}, WordScope: query.InAllAttributes}}
+	}
+	for _, word := range []string{"one\nsay", `y "hi"`, "\"\ttwo", `two\three`} {
+		wantFound(t, tree, nil, withWord(word), "/quote")
+	}
+	ctx := &impatient{Context: t.Context()}
+	ctx.left.Store(50)
+	_, err := findAll(tree.WithContext(ctx), "/", nil, withWord("absent"))
+	if !errors.Is(err, stardust.StatusCanceled) {
+		t.Errorf("a search whose context has ended during its scan returns %v", err)
+	}
+	wantFound(t, tree, nil, withWord("three"), "/quote")
 }
 
 func TestABadQueryIsRefusedWithItsCause(t *testing.T) {

@@ -131,12 +131,9 @@ func stardust_db_log(handle C.stardust_db, path *C.stardust_const_char, before C
 // log returns the runs and commits that end before a revision and have changed the call's path, the newest first.
 func (c *historyCall) log(before int64, limit uint64) ([]runEntry, error) {
 	entries := []runEntry{}
-	for run, err := range history.Runs(c.ctx, c.db, before, &history.ChangesOptions{Scope: history.Scope{Path: c.path}, Limit: maxLoggedChanges}) {
+	for run, err := range history.RunsWithChanges(c.ctx, c.db, before, &history.ChangesOptions{Scope: history.Scope{Path: c.path}, Limit: maxLoggedChanges}) {
 		if err != nil {
 			return nil, err
-		}
-		if run.Changes.Total == 0 {
-			continue
 		}
 		t := &run.Transaction
 		entry := runEntry{t.ID, run.First, t.Time.UTC(), t.Message(), t.Author(), "", run.Tags, changesBeneath(c.path, run.Changes.List), run.Changes.Total}

@@ -224,13 +224,7 @@ func (h *logFlags) printVersions(ctx context.Context, e *env, s *open.Session, p
 	if absent != nil && (h.entity || mustExist) {
 		return absent
 	}
-	var versions []history.Version
-	var err error
-	if h.entity {
-		versions, err = history.EntityVersions(ctx, s.DB, r.Entity, history.Scope{})
-	} else {
-		versions, err = history.Versions(ctx, s.DB, path, history.Scope{})
-	}
+	versions, err := h.readVersions(ctx, s.DB, path, r.Entity)
 	if err != nil || len(versions) == 0 {
 		return cmp.Or(err, absent)
 	}
@@ -247,6 +241,21 @@ func (h *logFlags) printVersions(ctx context.Context, e *env, s *open.Session, p
 		}
 	}
 	return nil
+}
+
+// readVersions returns at least those versions of a path, or of its node, that the flags select.
+func (h *logFlags) readVersions(ctx context.Context, db *stardust.DB, path string, entity int64) ([]history.Version, error) {
+	if h.last > 0 || h.from.number > 0 {
+		isEnough := func(oldest history.Version, count int) bool { return count == h.last || oldest.Since <= h.from.number }
+		last, isFound, err := history.LastVersions(ctx, db, path, isEnough)
+		if err != nil || isFound && (!h.entity || last[0].Entity == entity) {
+			return last, err
+		}
+	}
+	if h.entity {
+		return history.EntityVersions(ctx, db, entity, history.Scope{})
+	}
+	return history.Versions(ctx, db, path, history.Scope{})
 }
 
 // printVersion prints one version of a path. A file that another replaced, as in a save by rename, is not called removed.

@@ -8,6 +8,8 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/internal/history/reads"
+	"github.com/stardustdb/stardust/internal/inside"
 )
 
 // nodeDetails is what the stat command shows of a node beyond its record.
@@ -74,11 +76,11 @@ func detailsOf(s *open.Session, path string, latest bool) (nodeDetails, error) {
 	if d.Time, err = commitTime(s, r.Revision); err != nil {
 		return d, err
 	}
-	versions, err := s.Tree.History(r.Entity)
+	versions, err := inside.Of(s.Tree).CountVersions(r.Entity)
 	if err != nil {
 		return d, err
 	}
-	d.Versions = len(versions)
+	d.Versions = int(versions)
 	if !isDirectory(r) {
 		for _, err := range s.Tree.Chunks(r.Digest) {
 			if err != nil {
@@ -101,13 +103,8 @@ func detailsOf(s *open.Session, path string, latest bool) (nodeDetails, error) {
 
 // commitTime returns when a transaction was committed.
 func commitTime(s *open.Session, revision int64) (time.Time, error) {
-	for t, err := range s.DB.Transactions(revision) {
-		if err != nil || t.ID == revision {
-			return t.Time, err
-		}
-		break
-	}
-	return time.Time{}, nil
+	at, err := reads.CommitTime(s.DB, revision)
+	return at.UTC(), err
 }
 
 func (d *nodeDetails) print(e *env, s *open.Session, size *sizeFormat) {

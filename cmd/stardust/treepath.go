@@ -17,6 +17,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/base/localname"
 	"github.com/stardustdb/stardust/internal/base/system"
+	"github.com/stardustdb/stardust/internal/history/reads"
 )
 
 // cleanPath returns a path of the tree without leading, trailing and doubled
@@ -58,7 +59,7 @@ func resolvePath(s *open.Session, p string) (stardust.Record, error) {
 	if !isMissing(err) {
 		return r, err
 	}
-	past, failed := s.Tree.PathHistory(0, p)
+	past, failed := reads.NewestAt(s.Tree, 0, p, reads.FirstVersions)
 	versions := past.Versions()
 	if failed != nil || len(versions) == 0 || versions[len(versions)-1].Until == 0 {
 		return r, err

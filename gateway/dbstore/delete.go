@@ -30,22 +30,18 @@ func (s *Store) DeleteMatching(ctx context.Context, path objectstore.Path, etag 
 // DeleteVersioned implements objectstore.VersionedStore: the marker's id has the revision
 // that removed the file.
 func (s *Store) DeleteVersioned(ctx context.Context, path objectstore.Path, etag string) (marker string, err error) {
-	entity, err := s.remove(ctx, path, etag)
+	revision, err := s.remove(ctx, path, etag)
 	if err != nil || isFolder(path) {
 		return "", s.wrapError(objectstore.OpDelete, path, err)
 	}
-	// The object is deleted even if its history cannot be read, or was just forgotten.
-	if versions, err := s.db.Tree().History(entity); err == nil {
-		marker = versionIDOf(stardust.Record{Revision: versions[len(versions)-1].Until})
-	}
-	return marker, nil
+	return markerID(revision), nil
 }
 
-// remove deletes an object and returns its entity.
+// remove deletes an object, and returns the revision that removed it.
 func (s *Store) remove(ctx context.Context, path objectstore.Path, etag string) (int64, error) {
-	entity, err := s.removeLocally(ctx, path, etag)
+	revision, err := s.removeLocally(ctx, path, etag)
 	if !errors.Is(withStoreSentinel(err), objectstore.ErrNotFound) && !errors.Is(err, objectstore.ErrPrecondition) {
-		return entity, err
+		return revision, err
 	}
 	err = history.CatchUp(ctx, s.db) // another machine may just have written the object
 	if err != nil {
@@ -59,12 +55,12 @@ func (s *Store) removeLocally(ctx context.Context, path objectstore.Path, etag s
 	if err := checkKeys(ctx, path); err != nil {
 		return 0, err
 	}
-	var entity int64
+	var revision int64
 	err := inside.Of(s.db).RetryInTurn(ctx, func(ctx context.Context) (_ bool, err error) {
-		entity, err = s.removeOnce(ctx, path, etag)
+		revision, err = s.removeOnce(ctx, path, etag)
 		return isStaleRevision(err), err
 	})
-	return entity, err
+	return revision, err
 }
 
 // removeOnce makes one attempt to delete an object. Its error has CodeStaleRevision if the object was written
@@ -81,14 +77,15 @@ func (s *Store) removeOnce(ctx context.Context, path objectstore.Path, etag stri
 	if !objectstore.MatchETag(etag, record.etag) {
 		return 0, fmt.Errorf("%w: ETag is %q, not %q", objectstore.ErrPrecondition, record.etag, etag)
 	}
-	err = deleteUnchanged(tree, s.treePath(path), record.Record)
+	tracked, commits := stardust.TrackCommits(ctx)
+	err = deleteUnchanged(tree.WithContext(tracked), s.treePath(path), record.Record)
 	switch {
 	case err == nil:
 		s.removeEmptyParents(ctx, tree, s.treePath(path))
 	case status.HasCode(err, stardust.CodeNotEmpty):
 		err = s.deleteFolderObject(ctx, tree, record.Record, s.treePath(path))
 	}
-	return record.Entity, err
+	return commits.Last(), err
 }
 
 // deleteUnchanged deletes a path if it still has the node of a record, unchanged.

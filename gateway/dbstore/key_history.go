@@ -102,6 +102,9 @@ func (l *keyHistory) read(ctx context.Context) (err error) {
 		return err
 	}
 	history, err := l.store.history(ctx, l.tree(ctx), l.path)
+	if err == nil {
+		history, err = inside.Of(history).Newest(0)
+	}
 	if errors.Is(err, stardust.StatusNotFound) || errors.Is(err, stardust.StatusInvalidArgument) {
 		return nil // nothing was ever there
 	}
@@ -186,15 +189,11 @@ func (l *keyHistory) applyCommit(ctx context.Context, t *stardust.Transaction) (
 // followFile notes what a commit did to the file at the key.
 func (l *keyHistory) followFile(ctx context.Context, t *stardust.Transaction) error {
 	last := l.records[len(l.records)-1]
-	var now stardust.Record
-	if !onlyRemoves(t, last.record.Entity) { // looking up a missing name in a past revision scans all its versions
-		found, err := l.store.find(l.tree(ctx), l.path)
-		switch {
-		case err == nil:
-			now = found
-		case !errors.Is(err, objectstore.ErrNotFound):
-			return err
-		}
+	now, err := l.store.find(l.tree(ctx), l.path)
+	if errors.Is(err, objectstore.ErrNotFound) {
+		now = stardust.Record{}
+	} else if err != nil {
+		return err
 	}
 	if last.until == 0 {
 		if last.record == now {
@@ -206,21 +205,6 @@ func (l *keyHistory) followFile(ctx context.Context, t *stardust.Transaction) er
 		return nil
 	}
 	return l.add(ctx, stardust.PathVersion{Record: now, Since: t.ID})
-}
-
-// attributeNodeName is the attribute with a node's name. It is retracted only when the node is
-// removed.
-const attributeNodeName = "stardust/object/name"
-
-// onlyRemoves reports whether a commit removes a node, and makes or moves none.
-func onlyRemoves(t *stardust.Transaction, entity int64) (removes bool) {
-	for _, f := range t.Facts {
-		if f.Entity != 0 && f.Value != nil {
-			return false
-		}
-		removes = removes || f.Entity == entity && f.Attribute == attributeNodeName
-	}
-	return removes
 }
 
 // visibleRecords yields the records that are not deleted, the latest first. Each comes with the revision of

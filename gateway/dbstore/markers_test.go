@@ -2,6 +2,7 @@ package dbstore_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -72,4 +73,28 @@ func TestVersionsAreDeletedPageByPageOrAllAtOnce(t *testing.T) {
 	}
 	deleting.Wait()
 	same(t, "left", q.want(200, "GET", "?versions", "").all("VersionId"), "")
+}
+
+func TestPagesOfManyVersionsAddUpToTheWholeList(t *testing.T) {
+	q := newRequests(t)
+	var ids []string
+	for _, key := range []string{"a/beneath", "a", "b"} {
+		for i := range 20 {
+			ids = append(ids, q.want(200, "PUT", key, fmt.Sprint(i)).version())
+			if i%7 == 5 && key != "a/beneath" || i == 19 {
+				ids = append(ids, q.want(204, "DELETE", key, "").version())
+			}
+		}
+	}
+	whole := q.want(200, "GET", "?versions", "").all("VersionId")
+	same(t, "the versions", fmt.Sprint(slices.Sorted(strings.FieldsSeq(whole))), fmt.Sprint(slices.Sorted(slices.Values(ids))))
+	for _, size := range []int{1, 2, 9, 22, 23, 24} {
+		var got []string
+		for after, more := "", true; more; {
+			page := q.want(200, "GET", fmt.Sprint("?versions&max-keys=", size, after), "")
+			got = append(got, page.all("VersionId"))
+			after, more = "&key-marker="+page.all("NextKeyMarker")+"&version-id-marker="+page.all("NextVersionIdMarker"), page.all("IsTruncated") == "true"
+		}
+		same(t, fmt.Sprint("pages of ", size), strings.Join(got, " "), whole)
+	}
 }

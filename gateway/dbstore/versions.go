@@ -11,6 +11,9 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/grant"
+	"github.com/stardustdb/stardust/gateway/s3"
+	"github.com/stardustdb/stardust/internal/history/reads"
+	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -23,6 +26,7 @@ func (s *Store) Versions(ctx context.Context, options *objectstore.ListOptions) 
 	}
 	return func(yield func([]objectstore.ObjectVersion, error) bool) {
 		l := versionLister{store: s, keyRange: keyRange{options.Prefix, options.Offset}, yield: yield}
+		l.isEnough, _ = objectstore.ExtensionOf[s3.EnoughVersions](options.Extensions)
 		if err := l.run(ctx); err != nil && !errors.Is(err, errStop) {
 			yield(nil, s.wrapError(objectstore.OpVersions, objectstore.Path(options.Prefix), err))
 		}
@@ -35,6 +39,8 @@ type versionLister struct {
 	store *Store
 	tree  stardust.Tree
 	yield func([]objectstore.ObjectVersion, error) bool
+	// isEnough, if not nil, ends the list of a key's versions early.
+	isEnough s3.EnoughVersions
 }
 
 func (l *versionLister) run(ctx context.Context) (err error) {
@@ -63,11 +69,15 @@ func (l *versionLister) walk(in stardust.PathHistory, base string) error {
 		return err
 	}
 	var held []stardust.PathHistory
-	hold := func(h stardust.PathHistory) {
-		isDirectory := func(v stardust.PathVersion) bool { return v.Record.Kind == stardust.KindDirectory }
-		if l.wantsBelow(base+h.Name+"/") && slices.ContainsFunc(h.Versions(), isDirectory) {
+	hold := func(h stardust.PathHistory) error {
+		if !l.wantsBelow(base + h.Name + "/") {
+			return nil
+		}
+		whole, err := inside.Of(h).Newest(0)
+		if slices.ContainsFunc(whole.Versions(), func(v stardust.PathVersion) bool { return v.Record.Kind == stardust.KindDirectory }) {
 			held = append(held, h)
 		}
+		return err
 	}
 	release := func(before string) (err error) {
 		for n := len(held) - 1; err == nil && n >= 0 && (before == "" || held[n].Name+"/" < before); n-- {
@@ -77,9 +87,11 @@ func (l *versionLister) walk(in stardust.PathHistory, base string) error {
 	}
 	from := l.startIn(base)
 	for _, name := range from.earlierDirectories() {
-		if h, err := in.Resolve(name); err == nil {
-			hold(h)
-		} else if !errors.Is(err, stardust.StatusInvalidArgument) {
+		h, err := in.Resolve(name)
+		if err == nil {
+			err = hold(h)
+		}
+		if err != nil && !errors.Is(err, stardust.StatusInvalidArgument) {
 			return err
 		}
 	}
@@ -96,7 +108,9 @@ func (l *versionLister) walk(in stardust.PathHistory, base string) error {
 		if err := l.yieldFileVersions(base+h.Name, h); err != nil {
 			return err
 		}
-		hold(h)
+		if err := hold(h); err != nil {
+			return err
+		}
 	}
 	return release("")
 }
@@ -124,13 +138,9 @@ func (l *versionLister) yieldFileVersions(key string, h stardust.PathHistory) er
 	if !l.wantsObject(key) {
 		return nil
 	}
-	versions, err := l.store.allVersions(l.tree, objectstore.Path(key), h)
+	list, err := l.store.listVersions(l.tree, objectstore.Path(key), h, l.isEnough)
 	if err != nil {
 		return err
-	}
-	list := make([]objectstore.ObjectVersion, len(versions))
-	for i := range versions {
-		list[i] = versions[i].ObjectVersion
 	}
 	return l.emit(list)
 }
@@ -199,7 +209,11 @@ func (s *Store) versionsOf(now stardust.Tree, key objectstore.Path, h stardust.P
 	return func(yield func(pathVersion, error) bool) {
 		seen := make(map[string]bool)
 		var markers markerFinder
-		for _, at := range slices.Backward(h.Versions()) {
+		for at, err := range reads.Backward(h) {
+			if err != nil {
+				yield(pathVersion{}, err)
+				return
+			}
 			if at.Record.Kind != stardust.KindFile {
 				continue
 			}
@@ -253,8 +267,9 @@ func (s *Store) deleteMarkerAt(now stardust.Tree, key objectstore.Path, revision
 	return pathVersion{ObjectVersion: objectstore.ObjectVersion{ObjectMeta: meta, DeleteMarker: true}}, err
 }
 
-// allVersions returns each version and delete marker of a key once, the latest first.
-func (s *Store) allVersions(now stardust.Tree, key objectstore.Path, h stardust.PathHistory) (list []pathVersion, _ error) {
+// listVersions returns each version and delete marker of a key once, the latest first. isEnough may be nil.
+func (s *Store) listVersions(now stardust.Tree, key objectstore.Path, h stardust.PathHistory, isEnough s3.EnoughVersions) (list []objectstore.ObjectVersion, _ error) {
+	var shown []pathVersion // parallel to list
 	index := make(map[string]int)
 	for v, err := range s.versionsOf(now, key, h) {
 		if err != nil {
@@ -262,15 +277,18 @@ func (s *Store) allVersions(now stardust.Tree, key objectstore.Path, h stardust.
 		}
 		i, listed := index[v.Version]
 		switch {
-		case listed && list[i].record != v.record: // an equal record came back with its directory, and keeps that later arrival
-			list[i].since = v.since
+		case listed && shown[i].record != v.record: // an equal record came back with its directory, and keeps that later arrival
+			shown[i].since = v.since
 		case !listed:
 			index[v.Version] = len(list)
-			list = append(list, v)
+			list, shown = append(list, v.ObjectVersion), append(shown, v)
+		}
+		if !listed && isEnough != nil && isEnough(list) {
+			break
 		}
 	}
 	for i := range list {
-		arrived, err := s.times.Of(s.db, list[i].since)
+		arrived, err := s.times.Of(s.db, shown[i].since)
 		if err != nil {
 			return nil, err
 		}
@@ -291,11 +309,12 @@ func (s *Store) requestRoot(ctx context.Context) string {
 	return s.dir
 }
 
-// history returns the history of a key, within the directory that the request is confined to now.
+// history returns the history of a key, within the directory that the request is confined to now. It
+// may have only the newest versions; see [reads.Backward].
 func (s *Store) history(ctx context.Context, tree stardust.Tree, key objectstore.Path) (stardust.PathHistory, error) {
 	top := &grant.Grant{Root: s.requestRoot(ctx)}
-	beneath, inside := top.Relative(s.treePath(key))
-	if !inside {
+	beneath, isWithin := top.Relative(s.treePath(key))
+	if !isWithin {
 		return stardust.PathHistory{}, objectstore.ErrPermissionDenied
 	}
 	directory, err := tree.Resolve(top.Root)
@@ -303,14 +322,14 @@ func (s *Store) history(ctx context.Context, tree stardust.Tree, key objectstore
 		return stardust.PathHistory{}, err
 	}
 	if !grant.From(ctx).Bounded() {
-		return tree.PathHistory(directory.Entity, beneath)
+		return reads.NewestAt(tree, directory.Entity, beneath, reads.FirstVersions)
 	}
 	// What the directory held under another path was never in the grant's root.
 	past, err := tree.PathHistory(0, top.Root)
 	if err != nil {
 		return past, err
 	}
-	return past.Of(directory.Entity).Resolve(beneath)
+	return inside.Of(past.Of(directory.Entity)).NewestBeneath(reads.FirstVersions).Resolve(beneath)
 }
 
 // version returns the version of an object that has an id, and a tree that has it.
@@ -329,7 +348,10 @@ func (s *Store) version(ctx context.Context, now stardust.Tree, path objectstore
 	if err != nil {
 		return now, stardust.Record{}, err
 	}
-	for _, at := range slices.Backward(history.Versions()) {
+	for at, err := range reads.Backward(history) {
+		if err != nil {
+			return now, stardust.Record{}, err
+		}
 		if isFolder(path) != (at.Record.Kind == stardust.KindDirectory) {
 			continue
 		}

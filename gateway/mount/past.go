@@ -18,6 +18,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/internal/fusemount"
+	"github.com/stardustdb/stardust/internal/inside"
 )
 
 // revisionsDirectoryName is the directory in the root that has every revision. Listings leave
@@ -161,6 +162,22 @@ func (n *revisionLinks) names(fresh bool) (_ map[string]int64, err error) {
 	return n.byName, err
 }
 
+// revisionOf returns the revision that a link leads to. It finds a user's tag with a plain name without listing all tags.
+func (n *revisionLinks) revisionOf(name string) (revision int64, known bool, _ error) {
+	if n.StableAttr().Ino == tagsNumber && !strings.Contains(name, "%") {
+		tag, err := inside.Of(n.past.shared.db).StoredTag(name)
+		if tag != nil && !tag.IsAutomatic {
+			return tag.Revision, true, err
+		}
+	}
+	names, err := n.names(false)
+	if _, known := names[name]; err == nil && !known {
+		names, err = n.names(true)
+	}
+	revision, known = names[name]
+	return revision, known, err
+}
+
 // Getattr implements fs.NodeGetattrer.
 func (n *revisionLinks) Getattr(_ context.Context, _ fs.FileHandle, out *fuse.AttrOut) syscall.Errno {
 	n.past.fillAttr(&out.Attr)
@@ -170,11 +187,7 @@ func (n *revisionLinks) Getattr(_ context.Context, _ fs.FileHandle, out *fuse.At
 
 // Lookup implements fs.NodeLookuper.
 func (n *revisionLinks) Lookup(ctx context.Context, name string, out *fuse.EntryOut) (*fs.Inode, syscall.Errno) {
-	names, err := n.names(false)
-	if _, known := names[name]; err == nil && !known {
-		names, err = n.names(true)
-	}
-	revision, known := names[name]
+	revision, known, err := n.revisionOf(name)
 	if err != nil {
 		return nil, errnoOf(err)
 	} else if !known {

@@ -325,9 +325,10 @@ func (x *exchange) setDeleteMarkerHeaders(id string) {
 	x.w.Header().Set("X-Amz-Version-Id", id)
 }
 
-// findVersion returns the versions of a key, and the position of one of them or -1.
-func (x *exchange) findVersion(key, id string) ([]objectstore.ObjectVersion, int, error) {
-	l := listing{prefix: key, versions: true, extensions: x.extensions()}
+// findVersion returns the versions of a key, and the position of one of them or -1. If it finds that one, it may omit
+// the older versions that a page after it would not take.
+func (x *exchange) findVersion(key, id string, page listing) ([]objectstore.ObjectVersion, int, error) {
+	l := listing{prefix: key, versions: true, afterVersion: id, limit: page.limit, printed: page.printed, extensions: x.extensions()}
 	for e, err := range l.keys(x.r.Context(), x.bucket.store, "") {
 		if err != nil || e.name() != key {
 			return nil, -1, err
@@ -341,7 +342,7 @@ func (x *exchange) findVersion(key, id string) ([]objectstore.ObjectVersion, int
 // marker, as S3 does.
 func (x *exchange) notFoundFailure(err error, o *objectstore.GetOptions) error {
 	if x.options.Versioned && o.Version != "" && errors.Is(err, objectstore.ErrNotFound) {
-		versions, at, listErr := x.findVersion(string(x.path), o.Version)
+		versions, at, listErr := x.findVersion(string(x.path), o.Version, listing{})
 		if listErr != nil {
 			return listErr
 		}
@@ -443,7 +444,7 @@ type versionFinder interface {
 func (x deleteOps) findNamedVersions(path objectstore.Path, named []namedVersion) ([]objectstore.ObjectVersion, error) {
 	finder, ok := x.bucket.store.(versionFinder)
 	if !ok {
-		all, _, err := x.findVersion(string(path), "")
+		all, _, err := x.findVersion(string(path), "", listing{})
 		return all, err
 	}
 	var ids []string

@@ -36,6 +36,18 @@ type listing struct {
 	printed bool
 	// versions asks for the versions of each key, also of deleted objects.
 	versions bool
+	// afterVersion, if not empty, is the id of the version after which a key's page begins.
+	afterVersion string
+}
+
+// overflows reports whether the newest versions of a key are more than a page can take.
+func (l listing) overflows(newest []objectstore.ObjectVersion) bool {
+	key := string(newest[0].Path)
+	if l.afterVersion == "" {
+		return l.limit > 0 && l.isFull(len(newest)-1, key)
+	}
+	marker := len(newest) - l.limit - 2 // where the marker is if a page and one more version follow it
+	return marker >= 0 && newest[marker].Version == l.afterVersion && l.isFull(l.limit, key)
 }
 
 // isFull reports whether a page with n entries, the last of that name, is at its end.
@@ -117,6 +129,10 @@ func (l listing) scan(ctx context.Context, store objectstore.Store, offset strin
 		p.entries = append(p.entries, e)
 		p.size += max(1, len(e.versions))
 		p.last = e.name()
+		if len(e.versions) > 1 && l.isFull(p.size-1, p.last) { // the page ends among these versions
+			p.truncated = true
+			return "", false, nil
+		}
 	}
 	return "", false, nil
 }
@@ -126,6 +142,7 @@ func (l listing) scan(ctx context.Context, store objectstore.Store, offset strin
 func (l listing) keys(ctx context.Context, store objectstore.Store, offset string) iter.Seq2[listEntry, error] {
 	options := &objectstore.ListOptions{Prefix: l.prefix, Offset: offset, Extensions: l.extensions}
 	if versioned, ok := store.(objectstore.VersionedStore); ok && l.versions {
+		options.Extensions = objectstore.WithExtension(options.Extensions, EnoughVersions(l.overflows))
 		return func(yield func(listEntry, error) bool) {
 			for versions, err := range versioned.Versions(ctx, options) {
 				e := listEntry{versions: versions}

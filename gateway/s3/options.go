@@ -273,6 +273,10 @@ type MarkerStore interface {
 	VersioningEnabled(ctx context.Context) (bool, error)
 }
 
+// EnoughVersions is an extension that the endpoint passes to [objectstore.VersionedStore.Versions]. A store may call it
+// after each version that it adds to a path's list, and may omit the older versions once it reports true.
+type EnoughVersions func(newest []objectstore.ObjectVersion) bool
+
 // EncryptedStore is an optional interface of a Store that is a database. Its method is called concurrently.
 type EncryptedStore interface {
 	// Encrypted reports whether all that the Store keeps is encrypted with AES-256. Clients may then

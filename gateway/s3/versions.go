@@ -136,7 +136,7 @@ func (x listOps) collectVersions(l listing, idMarker string, p *versionPage) err
 		return nil
 	}
 	if idMarker != "" && idMarker != "null" && strings.HasPrefix(l.after, l.prefix) {
-		versions, at, err := x.findVersion(l.after, idMarker)
+		versions, at, err := x.findVersion(l.after, idMarker, l)
 		if err != nil {
 			return err
 		}

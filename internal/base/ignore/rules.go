@@ -158,6 +158,17 @@ func (r *Rules) Match(path string, directory bool) bool {
 	return false
 }
 
+// IsAnchored reports whether each pattern begins at the top, so that [Rules.LeadsTo] can rule directories out.
+func (r *Rules) IsAnchored() bool {
+	return !slices.ContainsFunc(r.rules, func(one rule) bool { return one.anywhere && !one.include })
+}
+
+// LeadsTo reports whether a path beneath a directory may match.
+func (r *Rules) LeadsTo(directory string) bool {
+	spelled := comparableForms(localname.Letters(directory))
+	return slices.ContainsFunc(r.rules, func(one rule) bool { return !one.include && (one.anywhere || spelled.LeadsTo(one.spelled)) })
+}
+
 // comparableForms returns the forms in which a name is compared on this system.
 func comparableForms(name string) spelling.Text { return spelling.Of(name, system.Windows) }
 

@@ -15,3 +15,22 @@ func TestALikePatternKeepsNoCharacterThatHasAnotherSpelling(t *testing.T) {
 		}
 	}
 }
+
+func TestEveryDirectoryAboveAMatchLeadsToIt(t *testing.T) {
+	paths := []string{"a/b/c", "a/bb/c/d", "x/b/c", "Caf\u00e9/b/c", "Cafe\u0301/b/c", "a*/b", "/a/b/c"}
+	patterns := []string{"a/b/*", "*/b/c", "a/**", "**/c", "a/{b/c,x}", "{a/b,x/b}/c", "a/b?/*/d", "Caf\u00e9/*/c", `a\*/b`, "[ax]/b/c", "/a/*/c"}
+	for _, pattern := range patterns {
+		for _, path := range paths {
+			for i, c := range path {
+				if c == '/' && i > 0 && Of(path, false).Matches(Of(pattern, false)) && !Of(path[:i], false).LeadsTo(Of(pattern, false)) {
+					t.Errorf("%s does not lead to %s, which matches %s", path[:i], path, pattern)
+				}
+			}
+		}
+	}
+	for _, directory := range []string{"x", "a/bb", "a/b/c"} {
+		if Of(directory, false).LeadsTo(Of("a/b/*", false)) {
+			t.Errorf("%s leads to a/b/*", directory)
+		}
+	}
+}

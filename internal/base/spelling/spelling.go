@@ -33,3 +33,22 @@ func (t Text) Matches(pattern Text) bool {
 	hasOtherForm := t.Normal != t.Written || pattern.Normal != pattern.Written
 	return doublestar.MatchUnvalidated(pattern.Written, t.Written) || hasOtherForm && doublestar.MatchUnvalidated(pattern.Normal, t.Normal)
 }
+
+// LeadsTo reports whether a path beneath the directory t may match a pattern, as in [Text.Matches].
+func (t Text) LeadsTo(pattern Text) bool {
+	return leadsTo(t.Written, pattern.Written) || leadsTo(t.Normal, pattern.Normal)
+}
+
+func leadsTo(directory, pattern string) bool {
+	for name := range strings.SplitSeq(directory, "/") {
+		first, rest, hasRest := strings.Cut(pattern, "/")
+		if strings.ContainsAny(first, `{[\`) || strings.Contains(first, "**") { // each of these may take in a slash
+			return true
+		}
+		if !hasRest || !doublestar.MatchUnvalidated(first, name) {
+			return false
+		}
+		pattern = rest
+	}
+	return true
+}

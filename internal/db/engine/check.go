@@ -210,7 +210,7 @@ func (c *checkJob) countChunk(size int64) {
 // forget needs tables that have passed the full check, which reads every row.
 //
 // After that check, the holder's container notices any page that reverts to an older version (see
-// container.lostWriteDetector). So the holder checks before its first forget, and afterwards only to find damage in
+// container.lostWriteDetector). So the holder checks before it first removes anything, and afterwards only to find damage in
 // pages that nobody reads. A guest's container does not track pages. So either the holder rereads the rows on which
 // the guest's decision is based, or the guest checks all tables itself.
 
@@ -234,6 +234,7 @@ func (e *Engine) checkTableIntegrity(ctx context.Context) error {
 	err = e.Catalog.CheckLatest(ctx)
 	if err == nil && !e.Container.ReadOnly() {
 		e.lastIntegrityCheck = now
+		e.hasCheckedTables.Store(true)
 	}
 	return err
 }

@@ -55,6 +55,7 @@ type Engine struct {
 	compactLock        chan struct{} // holds a token while a compaction runs
 	integrityCheckLock chan struct{} // holds a token while checkTableIntegrity runs
 	lastIntegrityCheck time.Time     // when the last successful check of the tables began, or zero
+	hasCheckedTables   atomic.Bool   // a check of the tables has succeeded since the file was opened
 	fastCommitsMu      sync.Mutex    // held while fast commits are turned on or off
 
 	guest          *guest          // nil unless this process writes through another process, the holder

@@ -144,11 +144,6 @@ func (f *forgetJob) run(ctx context.Context) error {
 	if f.options.DryRun {
 		return e.Catalog.Read(ctx, catalog.LatestRevision, f.computeReport)
 	}
-	if e.guest == nil {
-		if err := e.checkTableIntegrity(ctx); err != nil {
-			return err
-		}
-	}
 	if err := e.RefreshNeededRevisions(ctx); err != nil {
 		return err
 	}

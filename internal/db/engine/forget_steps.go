@@ -77,6 +77,7 @@ type forgetDecision struct {
 	Skim  catalog.RevisionSampling
 
 	deletesSingleVersions bool // see forgetJob.deletesSingleVersions; not sent
+	isUnchecked           bool // the tables were not checked, so nothing may be removed; not sent
 }
 
 // decisionResult describes how much of a forget decision was committed.
@@ -93,7 +94,7 @@ func (f *forgetJob) runInSteps(ctx context.Context) error {
 	var earlier ForgetReport
 	made := 0
 	for ; made < maxForgetAttempts; made++ {
-		d, err := f.newDecision(ctx)
+		d, err := f.newCheckedDecision(ctx, made == 0)
 		if err != nil {
 			f.report = earlier
 			return err
@@ -122,6 +123,26 @@ func (f *forgetJob) runInSteps(ctx context.Context) error {
 	}
 	f.report.addEarlierAttempt(&earlier)
 	return nil
+}
+
+// newCheckedDecision decides on tables that have passed the check of [Engine.checkTableIntegrity]. If maySkipCheck is set, a
+// decision to remove nothing needs no check, since it can do no harm.
+func (f *forgetJob) newCheckedDecision(ctx context.Context, maySkipCheck bool) (*forgetDecision, error) {
+	e := f.engine
+	if e.guest != nil { // the holder checks
+		return f.newDecision(ctx)
+	}
+	if maySkipCheck && !e.hasCheckedTables.Load() {
+		d, err := f.newDecision(ctx)
+		if err == nil && f.report.keepsAll() {
+			d.isUnchecked = true
+			return d, nil
+		}
+	}
+	if err := e.checkTableIntegrity(ctx); err != nil {
+		return nil, err
+	}
+	return f.newDecision(ctx)
 }
 
 func (f *forgetJob) newDecision(ctx context.Context) (d *forgetDecision, err error) {
@@ -275,6 +296,9 @@ func (s *incrementalForget) plan(v *catalog.View) error {
 	gone, err := v.PlanForget(d.Keep, catalog.ForgetContentOptions{DeleteUnreferenced: d.Unnamed, DeleteOrphanChunks: s.deletesOrphanChunks, ReleasedPayloads: release}, d.Also)
 	if err != nil {
 		return err
+	}
+	if d.isUnchecked && !gone.Empty() {
+		return catalog.ErrOutdated
 	}
 	s.releasedTemporaryPayloads = f.temporaryFlagChanges
 	for i := range gone.Payloads {

@@ -3,11 +3,13 @@ package engine
 import (
 	"cmp"
 	"context"
+	"maps"
 	"os"
 	"slices"
 	"time"
 
 	"github.com/stardustdb/stardust/internal/base/localname"
+	"github.com/stardustdb/stardust/internal/db/retain"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 	"github.com/stardustdb/stardust/internal/transfer"
@@ -41,23 +43,42 @@ func (e *Engine) ImportJobs(ctx context.Context, host, name string) (jobs []impo
 		job.Path = transfer.LocalForm(path)
 		jobs = append(jobs, job)
 	}
-	choice, err := e.ChooseRetainedRevisions(ctx, ForgetOptions{UsesStoredRules: true})
-	if err != nil {
-		return nil, err
-	}
-	for _, s := range choice.Series {
-		if !s.Put {
-			add(importer.Job{Host: s.Host, Newest: s.Newest, Series: true}, s.Name, s.Destination())
+	err := e.Catalog.Read(ctx, catalog.LatestRevision, func(view *catalog.View) error {
+		rows, err := tree.RunRows(view)
+		if err != nil {
+			return err
 		}
-	}
-	err = e.Catalog.Read(ctx, catalog.LatestRevision, func(view *catalog.View) error {
-		imports, err := tree.LastImports(view)
+		series, errSeries := listSeries(view, rows)
+		for _, s := range series {
+			if !s.Put {
+				add(importer.Job{Host: s.Host, Series: true}, s.Name, s.Destination())
+			}
+		}
+		imports, err := tree.LastImports(view, rows)
 		for _, one := range imports {
 			add(importer.Job{Host: one.Host, Newest: one.Revision, Deletes: !one.Adds, Source: localname.Unescape(one.Source)}, one.Series, one.Path)
 		}
-		return err
+		return cmp.Or(errSeries, err)
 	})
 	return jobs, err
+}
+
+// listSeries returns the series of the runs that are kept. It reads only the times of named series, since their newest
+// runs give them their hosts and paths.
+func listSeries(v *catalog.View, rows []tree.RunRow) ([]retain.Series, error) {
+	gaps, err := v.Gaps()
+	runs, history := runsOf(rows)
+	for _, revision := range slices.Sorted(maps.Keys(runs)) {
+		commit := retain.Commit{ID: revision, Run: runs[revision]}
+		if gaps.Has(revision) {
+			continue
+		}
+		if err == nil && commit.Run.Finished && commit.Run.Series != "" {
+			commit.Time, _, err = v.CommitTime(revision)
+		}
+		history.Commits = append(history.Commits, commit)
+	}
+	return retain.ListSeries(history), err
 }
 
 // HasFileChangedBetween reports whether a file at or beneath a path has a revision above after, and
@@ -88,7 +109,11 @@ func (e *Engine) HasFileChangedBetween(ctx context.Context, path string, after, 
 func (e *Engine) LastImportTimes(ctx context.Context) map[string]time.Time {
 	times := make(map[string]time.Time)
 	_ = e.Catalog.Read(ctx, catalog.LatestRevision, func(view *catalog.View) error {
-		imports, err := tree.LastImports(view)
+		rows, err := tree.RunRows(view)
+		if err != nil {
+			return err
+		}
+		imports, err := tree.LastImports(view, rows)
 		for _, one := range imports {
 			path := transfer.LocalForm(one.Path)
 			at, _, _ := view.CommitTime(one.Revision)

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -46,14 +47,27 @@ func (c *RetentionChoice) keptRevisions() (revisions []int64) {
 	return revisions
 }
 
-// ChooseRetainedRevisions returns which revisions a forget would retain, without computing the space that the forget
-// would free.
-func (e *Engine) ChooseRetainedRevisions(ctx context.Context, o ForgetOptions) (choice *RetentionChoice, err error) {
-	err = e.Catalog.Read(ctx, catalog.LatestRevision, func(v *catalog.View) error {
-		choice, err = e.chooseRetainedRevisions(v, &o)
-		return err
+// Series returns the series, with the runs that the stored rules keep. zone is as in [ForgetOptions].
+func (e *Engine) Series(ctx context.Context, zone *time.Location) (series []retain.Series, _ error) {
+	err := e.Catalog.Read(ctx, catalog.LatestRevision, func(v *catalog.View) error {
+		rules, err := tree.StoredRules(v)
+		if err != nil {
+			return err
+		}
+		if !rules.Empty() {
+			choice, err := e.chooseRetainedRevisions(v, &ForgetOptions{UsesStoredRules: true, Zone: zone})
+			if err == nil {
+				series = choice.Series
+			}
+			return err
+		}
+		// Without rules everything stays, so neither the pins nor the commits between the runs matter.
+		history, _, err := readHistory(v, rules, catalog.RevisionSampling{Until: time.Unix(0, math.MaxInt64), Step: math.MaxInt64})
+		decision, errDecision := retain.Decide(history, retain.Request{Now: e.options.Now()})
+		series = decision.Series
+		return cmp.Or(err, errDecision)
 	})
-	return choice, err
+	return series, err
 }
 
 // chooseRetainedRevisions reads the rules, the history and the pins from view v, and passes them to retain.Decide.
@@ -151,14 +165,7 @@ func readHistory(v *catalog.View, rules retain.Rules, skim catalog.RevisionSampl
 	if err != nil {
 		return history, 0, err
 	}
-	runs := make(map[int64]*retain.Run, len(rows))
-	for _, row := range rows {
-		runs[row.Revision] = &retain.Run{
-			ID: row.ID, Finished: row.Finished, Series: row.Series, Ended: row.Ended,
-			Host: row.Host, Destinations: row.Destinations, Files: row.Files, Source: row.OnlySource(), Adds: row.Adds,
-		}
-		history.PutBefore = append(history.PutBefore, row.PutBefore...)
-	}
+	runs, history := runsOf(rows)
 	revisions, err := v.Revisions(skim, slices.Sorted(maps.Keys(runs)))
 	if err != nil {
 		return history, 0, err
@@ -181,6 +188,19 @@ func readHistory(v *catalog.View, rules retain.Rules, skim catalog.RevisionSampl
 	}
 	history.Replaced, err = readReplacedVersions(v, history.Commits, revisions)
 	return history, completeUpTo, err
+}
+
+// runsOf returns what each commit says about its run, by revision, and a history without commits.
+func runsOf(rows []tree.RunRow) (runs map[int64]*retain.Run, history retain.History) {
+	runs = make(map[int64]*retain.Run, len(rows))
+	for _, row := range rows {
+		runs[row.Revision] = &retain.Run{
+			ID: row.ID, Finished: row.Finished, Series: row.Series, Ended: row.Ended,
+			Host: row.Host, Destinations: row.Destinations, Files: row.Files, Source: row.OnlySource(), Adds: row.Adds,
+		}
+		history.PutBefore = append(history.PutBefore, row.PutBefore...)
+	}
+	return runs, history
 }
 
 // readChangedPaths sets Changed in each commit, to the paths with their own policy under which the commit changed

@@ -42,6 +42,11 @@ func (p *pattern) matches(stored string) bool {
 	return local != stored && p.spell(local).Matches(p.text)
 }
 
+// leadsTo reports whether a path beneath a stored directory may match.
+func (p *pattern) leadsTo(stored string) bool {
+	return p.text.Written == "" || p.spell(stored).LeadsTo(p.text) || p.spell(localname.Unescape(stored)).LeadsTo(p.text)
+}
+
 // patternOfPart returns a pattern for the names that contain a text. If the text has a * or a ?, the pattern also
 // matches the names that fit the text as a whole.
 func patternOfPart(part string) string {

@@ -309,3 +309,8 @@ func (q *Query) matchesPathAndDigest(top, path string, n *catalog.Node) bool {
 	// A pattern for paths may begin at the root, with or without a slash, or at the directory that is searched.
 	return q.path.matches(path) || q.path.matches(path[1:]) || q.path.matches(strings.TrimPrefix(path, top+"/"))
 }
+
+// leadsToPath reports whether a node beneath a directory may match the pattern for paths.
+func (q *Query) leadsToPath(top, directory string) bool {
+	return q.path.leadsTo(directory) || q.path.leadsTo(directory[1:]) || q.path.leadsTo(strings.TrimPrefix(directory, top+"/"))
+}

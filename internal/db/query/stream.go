@@ -83,6 +83,9 @@ func (p *pathStream) next(s *Search) (*candidate, error) {
 	c := &candidate{position: position{path: strings.TrimSuffix("/"+step.Path, "/")}, node: step.Node}
 	if err == nil {
 		c.entity = step.Node.Entity
+		if !step.Node.File && !s.query.leadsToPath(s.topPath, s.topPath+c.path) {
+			p.walker.SkipDirectory()
+		}
 	}
 	return c, err
 }

@@ -2,6 +2,7 @@ package query
 
 import (
 	"cmp"
+	"context"
 	"iter"
 	"time"
 
@@ -48,6 +49,11 @@ func Committed(l *catalog.Lookup) (*Tree, error) {
 // at editTime.
 func WithEdits(view *catalog.View, edits Edited, editTime time.Time) *Tree {
 	return &Tree{state: edits, tables: view, edits: edits, editTime: editTime}
+}
+
+// Interruptible calls read with t, whose scans then end when ctx does.
+func (t *Tree) Interruptible(ctx context.Context, read func(*Tree) error) error {
+	return t.tables.Interruptible(ctx, func() error { return read(t) })
 }
 
 func (t *Tree) isEdited(entity int64) bool { return t.edits != nil && t.edits.IsEdited(entity) }

@@ -53,6 +53,7 @@ func newWord(text string, o *FrontEndOptions) word {
 	}
 	like := "%" + likeOf(text+"*")
 	like = strings.ReplaceAll(like, "s", "_") // a Part also finds the long s, which LIKE does not
+	like = strings.ReplaceAll(like, `"`, "%") // JSON escapes it
 	w := word{text: text, part: part, like: like, ignoresAccents: o.LooseAccents}
 	if strings.ContainsAny(text, "*?") {
 		w.pattern = new(newPattern(patternOfPart(text), true))

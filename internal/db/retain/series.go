@@ -40,6 +40,13 @@ func (s *Series) Covers(path string) bool {
 // IdleTime is how long a job must have made no run before it counts as idle. A monthly job rests for less.
 const IdleTime = 35 * 24 * time.Hour
 
+// ListSeries returns the series of a history without deciding what stays, so their Kept, Alone and Idle are not set. The
+// history may lack the commits outside runs.
+func ListSeries(history History) []Series {
+	d := newDecider(history, Request{})
+	return d.describe(d.findSeries(d.findJobs()))
+}
+
 // runsByJob has the runs of jobs, in the order of their commits.
 type runsByJob map[job][]entry
 

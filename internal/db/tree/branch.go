@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/stardustdb/stardust/internal/storage/catalog"
@@ -173,14 +174,55 @@ func (t Tag) Renumbered(entity, revision func(int64) int64) Tag {
 // TagsInForce is [AllTags] without the automatic tags whose directories are gone.
 func TagsInForce(v *catalog.View) ([]Tag, error) {
 	all, err := AllTags(v)
-	return slices.DeleteFunc(all, func(t Tag) bool {
+	if err != nil {
+		return nil, err
+	}
+	return inForce(v, all)
+}
+
+// recentLogBytes is how much of the log [RecentTags] reads.
+const recentLogBytes = 4 << 10
+
+// RecentTags returns at least those [TagsInForce] that name a revision after the returned one. No index finds a tag by its
+// revision, but only a commit at or after that revision can have set the tag. The view is of the latest state.
+func RecentTags(v *catalog.View) (tags []Tag, after int64, _ error) {
+	var names []string
+	after, errTail := v.LogTail(recentLogBytes)
+	errLog := v.Transactions(after+1, func(t *catalog.Transaction) bool {
+		for _, f := range t.Facts {
+			name, isTag := strings.CutPrefix(f.Attribute, TagPrefix)
+			if isTag && f.Entity == catalog.Root {
+				names = append(names, name)
+			}
+		}
+		return true
+	})
+	if err := cmp.Or(errTail, errLog); err != nil {
+		return nil, 0, err
+	}
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
+		tag, err := FindTag(v, name)
+		if err == nil {
+			tags = append(tags, tag)
+		} else if ReasonOf(err) != Missing {
+			return nil, 0, err
+		}
+	}
+	tags, err := inForce(v, tags)
+	return tags, after, err
+}
+
+func inForce(v *catalog.View, all []Tag) (_ []Tag, err error) {
+	all = slices.DeleteFunc(all, func(t Tag) bool {
 		if !t.IsAutomatic {
 			return false
 		}
 		_, exists, errNode := v.Node(t.Branch)
 		err = cmp.Or(err, errNode)
 		return !exists
-	}), err
+	})
+	return all, err
 }
 
 // FormerBases returns the revisions from which merges and their undos have moved the tags in force, by the commit

@@ -1,7 +1,6 @@
 package tree
 
 import (
-	"bytes"
 	"encoding/json"
 	"slices"
 
@@ -25,22 +24,6 @@ func burstOf(t *catalog.Transaction) (burst Burst) {
 		}
 	}
 	return burst
-}
-
-// EachBurstCommit calls fn with the revision of each commit of a burst that the history has.
-func EachBurstCommit(v *catalog.View, fn func(burstID string, revision int64)) error {
-	var burst Burst
-	var parsed []byte
-	return v.AnnotationValues(catalog.AttributeBurst, func(a *catalog.AttributeRow) bool {
-		if !bytes.Equal(a.Value, parsed) {
-			burst, parsed = Burst{}, a.Value
-			_ = json.Unmarshal(a.Value, &burst) // a value of another form names no burst
-		}
-		if burst.ID != "" {
-			fn(burst.ID, a.Revision)
-		}
-		return true
-	})
 }
 
 // Bookkeeping returns which of some readable revisions are bookkeeping. The revisions ascend.

@@ -217,11 +217,9 @@ func (e *EntryTimes) runAt(v *catalog.View, revision int64) (string, error) {
 	if isKnown {
 		return id, nil
 	}
-	rows, err := currentRuns(v.At(revision))
-	for _, row := range rows {
-		if row.Revision == revision {
-			id = row.ID
-		}
+	rows, err := currentRuns(v.At(revision), func(a *catalog.AttributeRow) bool { return a.Revision == revision })
+	if len(rows) > 0 {
+		id = rows[0].ID
 	}
 	e.runs[revision] = id
 	return id, err

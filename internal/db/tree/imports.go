@@ -15,13 +15,9 @@ type Import struct {
 	Revision     int64
 }
 
-// LastImports returns the imports that the history has. Of those that differ only in their revisions,
+// LastImports returns the imports among the [RunRows]. Of those that differ only in their revisions,
 // it returns the last. Those whose directory is gone are left out. The view is of the latest state.
-func LastImports(v *catalog.View) (imports []Import, err error) {
-	rows, err := RunRows(v)
-	if err != nil {
-		return nil, err
-	}
+func LastImports(v *catalog.View, rows []RunRow) (imports []Import, err error) {
 	now, err := v.LastRevision()
 	if err != nil {
 		return nil, err

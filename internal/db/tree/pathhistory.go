@@ -28,27 +28,24 @@ func Top(directory int64) PathHistory {
 	return PathHistory{{Node: catalog.Node{Entity: directory}, Until: catalog.LatestRevision}}
 }
 
-// Child returns the history of the path with one more name.
-func (h PathHistory) Child(v *catalog.View, name string) (PathHistory, error) {
-	c := collector{last: name}
-	if err := c.collect(v, h, name); err != nil {
+// Child returns the history of the path with one more name. If newest is not zero, the result has at most so many of the
+// newest versions. h must have all of its own.
+func (h PathHistory) Child(v *catalog.View, name string, newest int) (PathHistory, error) {
+	c := collector{view: v, newest: newest, last: name}
+	page, err := c.collect(h, name)
+	if len(page) == 0 {
 		return nil, err
 	}
-	return c.versions, nil
+	return page[0], nil
 }
 
-// Children returns a page of the histories of the paths with one more name, in name
-// order starting at from, and the name at which to continue, which is empty at the end.
-func (h PathHistory) Children(v *catalog.View, from string) (page []PathHistory, next string, err error) {
-	var c collector
-	if err := c.collect(v, h, from); err != nil {
+// Children returns a page of the histories of the paths with one more name, in name order starting at from, and the name
+// at which to continue, which is empty at the end. newest is as in [PathHistory.Child].
+func (h PathHistory) Children(v *catalog.View, from string, newest int) (page []PathHistory, next string, err error) {
+	c := collector{view: v, newest: newest}
+	page, err = c.collect(h, from)
+	if err != nil {
 		return nil, "", err
-	}
-	for i, one := range c.versions {
-		if i == 0 || one.Name != c.versions[i-1].Name {
-			page = append(page, nil)
-		}
-		page[len(page)-1] = append(page[len(page)-1], one)
 	}
 	if c.last != "" {
 		next = c.last + "\x00"
@@ -76,41 +73,113 @@ const historyPage = 256
 
 // collector merges the children of several directories into one page.
 type collector struct {
+	view   *catalog.View
+	newest int // the most versions of one name, or zero for all
+
 	versions []PathVersion
 	last     string // the greatest name that the page can have; empty while there is room
 	trimmed  int    // how many versions the last trim left
+	gapSeeks int
+	gaps     catalog.Gaps // all of them once gapSeeks exceeds maxGapSeeks
+	err      error        // the first error of isKept
 }
 
-func (c *collector) collect(v *catalog.View, in PathHistory, from string) error {
-	gaps, err := v.Gaps()
-	if err != nil {
-		return err
-	}
+// collect returns the page that begins at a name, with one history for each name.
+func (c *collector) collect(in PathHistory, from string) (page []PathHistory, _ error) {
 	for _, directory := range in.directories() {
-		err := v.ChildVersions(directory.Entity, from, func(child *catalog.Version) bool {
+		if err := c.collectIn(&directory, from); err != nil {
+			return nil, err
+		}
+	}
+	c.trim()
+	for i, one := range c.versions {
+		if i == 0 || one.Name != c.versions[i-1].Name {
+			page = append(page, nil)
+		}
+		history := append(page[len(page)-1], one)
+		if c.newest > 0 && len(history) > c.newest {
+			history = history[1:]
+		}
+		page[len(page)-1] = history
+	}
+	return page, nil
+}
+
+// collectIn scans the children of one directory. At a name with too many versions, it reads the newest ones of that
+// name instead, and then begins a new scan after the name.
+func (c *collector) collectIn(directory *PathVersion, from string) error {
+	for {
+		var ofName []catalog.Version
+		addAll := func() {
+			for i := range ofName {
+				c.add(directory, &ofName[i])
+			}
+			ofName = ofName[:0]
+		}
+		isCrowded := false
+		err := c.view.ChildVersions(directory.Entity, from, func(child *catalog.Version) bool {
+			if len(ofName) > 0 && (child.Name != ofName[0].Name || c.newest == 0) {
+				addAll()
+			}
 			if c.last != "" && child.Name > c.last {
 				return false
 			}
-			one := PathVersion{
-				Node:    child.Node,
-				Since:   max(child.Revision, directory.Since),
-				Until:   min(cmp.Or(child.Until, catalog.LatestRevision), directory.Until),
-				Removed: child.Removed && (child.Until <= directory.Until || directory.Removed),
+			ofName = append(ofName, *child)
+			isCrowded = c.newest > 0 && len(ofName) > c.newest
+			return !isCrowded
+		})
+		if err != nil || !isCrowded {
+			addAll()
+			return cmp.Or(err, c.err)
+		}
+		added := 0
+		err = c.view.VersionsOfName(directory.Entity, ofName[0].Name, func(child *catalog.Version) bool {
+			if c.add(directory, child) {
+				added++
 			}
-			if gaps.FirstKeptAtOrAfter(one.Since) < one.Until {
-				c.versions = append(c.versions, one)
-			}
-			if len(c.versions) > 2*max(c.trimmed, historyPage/2) {
-				c.trim()
-			}
-			return true
+			// A version that a kept revision had before the directory came to the path has outlasted all older ones.
+			isEarlier := child.Until != 0 && child.Until <= directory.Since && c.isKept(child.Revision, child.Until)
+			return added < c.newest && !isEarlier
 		})
 		if err != nil {
 			return err
 		}
+		from = ofName[0].Name + "\x00"
 	}
-	c.trim()
-	return nil
+}
+
+// add adds a version of a directory's child, and reports true, if a kept revision has it at the directory's path.
+func (c *collector) add(directory *PathVersion, child *catalog.Version) bool {
+	one := PathVersion{
+		Node:    child.Node,
+		Since:   max(child.Revision, directory.Since),
+		Until:   min(cmp.Or(child.Until, catalog.LatestRevision), directory.Until),
+		Removed: child.Removed && (child.Until <= directory.Until || directory.Removed),
+	}
+	if one.Since >= one.Until || one.Until != catalog.LatestRevision && !c.isKept(one.Since, one.Until) {
+		return false
+	}
+	c.versions = append(c.versions, one)
+	if len(c.versions) > 2*max(c.trimmed, historyPage/2) {
+		c.trim()
+	}
+	return true
+}
+
+// maxGapSeeks is how many forgotten ranges a collector looks up singly, before it reads all of them.
+const maxGapSeeks = 32
+
+// isKept reports whether any revision in [since, until) is kept.
+func (c *collector) isKept(since, until int64) bool {
+	var err error
+	c.gapSeeks++
+	if c.gapSeeks <= maxGapSeeks {
+		c.gaps, err = c.view.GapsBetween(since, since)
+	} else if c.gapSeeks == maxGapSeeks+1 {
+		c.gaps, err = c.view.Gaps()
+	}
+	c.err = cmp.Or(c.err, err)
+	return c.gaps.FirstKeptAtOrAfter(since) < until
 }
 
 // trim sorts the versions, and drops the names that begin beyond a page.

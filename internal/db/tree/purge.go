@@ -43,6 +43,8 @@ type Purge struct {
 type Selection struct {
 	// Match gets paths without a slash in front. What is beneath a match matches too.
 	Match func(path string, directory bool) bool
+	// LeadsToMatch, if not nil, reports whether a path beneath a directory may match. It must not be set with Nodes.
+	LeadsToMatch func(directory string) bool
 	// Pattern says that the purge was asked by a pattern, which other paths in a replica may match too.
 	Pattern bool
 	// Path, if not empty, is the one path that matches, with a slash in front. Match is not used then.
@@ -84,7 +86,7 @@ func (p *Purge) Also() catalog.ExtraRemovals {
 // FindPurge finds the nodes whose path ever matched. Unless the selection allows it, it refuses to take
 // nothing, everything, and a node that lives on under a path that does not match.
 //
-// It walks all paths, unless the selection has a Path, or earlier is its result with no forget since. Then it
+// It walks all paths, unless the selection has a Path or LeadsToMatch, or earlier is its result with no forget since. Then it
 // costs what it takes, and what was named since.
 func FindPurge(v *catalog.View, of *Selection, earlier *Purge) (*Purge, error) {
 	match := of.Match

@@ -17,7 +17,8 @@ import (
 //
 // Steps:
 //
-//  1. Reach the nodes that match: those of one path, or those of an earlier plan and all that were named since.
+//  1. Reach the nodes that match: those of one path, those in the directories that a pattern leads through, or those of
+//     an earlier plan and all that were named since.
 //  2. Visit the paths of a node that is reached. Walk all that is beneath a path which matches.
 //  3. Reach the node's children, those that it has taken a path from or left one to, and its other entities.
 
@@ -77,6 +78,8 @@ func (s *search) run(of *Selection, earlier *Purge) (err error) {
 		_, err = s.visit(of.Path)
 	case earlier != nil:
 		err = s.reachSince(earlier)
+	case of.LeadsToMatch != nil:
+		err = s.visitTowardMatches(s.visits["/"], of.LeadsToMatch)
 	default:
 		return s.walk(s.visits["/"])
 	}
@@ -193,38 +196,60 @@ func (s *search) visit(at string) (visit, error) {
 	if err != nil || in.matches {
 		return in, err
 	}
-	history, err := in.history.Child(s.view, path.Base(at))
+	history, err := in.history.Child(s.view, path.Base(at), 0)
 	if err != nil || len(history) == 0 {
 		return visit{}, err
 	}
+	return s.visitChild(in, history)
+}
+
+// visitChild visits a path in a directory that does not match.
+func (s *search) visitChild(in visit, history PathHistory) (done visit, err error) {
 	done = s.addOccupants(in, history)
-	s.visits[at] = done
+	s.visits["/"+in.prefix+history[0].Name] = done
 	if done.matches {
 		err = s.walk(done)
 	}
 	return done, err
 }
 
+// visitTowardMatches visits the paths in a directory, and those beneath the directories that may lead to a match.
+func (s *search) visitTowardMatches(in visit, leadsToMatch func(directory string) bool) error {
+	return s.eachChild(in, func(history PathHistory) error {
+		done, err := s.visitChild(in, history)
+		if err != nil || done.matches || !leadsToMatch(in.prefix+history[0].Name) {
+			return err
+		}
+		return s.visitTowardMatches(done, leadsToMatch)
+	})
+}
+
 // walk records the occupants of all paths beneath top.
-func (s *search) walk(top visit) error {
-	for waiting := []visit{top}; len(waiting) > 0; {
+func (s *search) walk(top visit) (err error) {
+	for waiting := []visit{top}; len(waiting) > 0 && err == nil; {
 		in := waiting[len(waiting)-1]
 		waiting = waiting[:len(waiting)-1]
-		for next, more := "", true; more; more = next != "" {
-			page, after, err := in.history.Children(s.view, next)
-			if err != nil {
-				return err
+		err = s.eachChild(in, func(history PathHistory) error {
+			done := s.addOccupants(in, history)
+			if len(history.directories()) > 0 {
+				waiting = append(waiting, done)
 			}
-			for _, history := range page {
-				done := s.addOccupants(in, history)
-				if len(history.directories()) > 0 {
-					waiting = append(waiting, done)
-				}
-			}
-			next = after
+			return nil
+		})
+	}
+	return err
+}
+
+// eachChild calls fn with the history of each name in a directory, up to its first error.
+func (s *search) eachChild(in visit, fn func(PathHistory) error) (err error) {
+	for next, more := "", true; more && err == nil; more = next != "" {
+		var page []PathHistory
+		page, next, err = in.history.Children(s.view, next, 0)
+		for i := 0; i < len(page) && err == nil; i++ {
+			err = fn(page[i])
 		}
 	}
-	return nil
+	return err
 }
 
 // addOccupants adds the occupants of a path in a directory, and reaches those that match.

@@ -97,18 +97,15 @@ func LookUpTag(v *catalog.View, name string) (*Tag, error) {
 }
 
 // FindTag returns the tag of a name, or refuses with Missing.
-func FindTag(v *catalog.View, name string) (tag Tag, err error) {
-	found := false
-	err = Tags(v, func(t Tag) bool {
-		if found = t.Name == name; found {
-			tag = t
-		}
-		return !found
-	})
-	if err == nil && !found {
+func FindTag(v *catalog.View, name string) (Tag, error) {
+	row, err := v.Annotation(TagPrefix + name)
+	if err == nil && row.Value == nil {
 		err = Refuse(Missing, "there is no tag %s", Quote(name))
 	}
-	return tag, err
+	if err != nil {
+		return Tag{}, err
+	}
+	return parseTag(&row)
 }
 
 // CheckTagIsFree refuses with Taken if there is a tag of that name.

@@ -1,6 +1,7 @@
 package tree
 
 import (
+	"bytes"
 	"cmp"
 	"path/filepath"
 	"slices"
@@ -87,11 +88,18 @@ func (r *RunRow) lacking(v *catalog.View, rows []RunRow, cut *CutRun, revision i
 // view's. A directory counts wherever it was moved, until it is gone or restored, or a later run has covered it. A run
 // without a destination counts as one into the root, but only at its own revisions.
 func UnfinishedRuns(v *catalog.View, revision int64) (runs []UnfinishedRun, err error) {
-	rows, err := currentRuns(v)
+	// A search for these texts is exact, since quotes within JSON strings are escaped. It saves parsing the finished runs.
+	unfinished, err := currentRuns(v, func(a *catalog.AttributeRow) bool {
+		return !bytes.Contains(a.Value, []byte(`"finished":true`)) || bytes.Contains(a.Value, []byte(`"owed":`))
+	})
+	if err != nil || len(unfinished) == 0 {
+		return nil, err
+	}
+	rows, err := currentRuns(v, func(*catalog.AttributeRow) bool { return true })
 	if err != nil {
 		return nil, err
 	}
-	for _, row := range rows {
+	for _, row := range unfinished {
 		for _, cut := range row.cutRuns() {
 			destination, err := row.lacking(v, rows, &cut, revision)
 			if err != nil {
@@ -111,22 +119,18 @@ func UnfinishedRuns(v *catalog.View, revision int64) (runs []UnfinishedRun, err 
 	return runs, nil
 }
 
-// currentRuns returns the run infos that a view shows.
-func currentRuns(v *catalog.View) (rows []RunRow, err error) {
-	names, err := v.AnnotationNames(runPrefix)
-	if err != nil {
-		return nil, err
-	}
-	for _, name := range names {
-		row, found, err := currentRun(v, name)
-		if err != nil {
-			return nil, err
-		}
-		if found {
+// currentRuns returns the run infos that a view shows, in the annotations that isWanted accepts.
+func currentRuns(v *catalog.View, isWanted func(*catalog.AttributeRow) bool) (rows []RunRow, _ error) {
+	var bad error
+	err := v.Annotations(runPrefix, func(a *catalog.AttributeRow) bool {
+		if isWanted(a) {
+			row := RunRow{AnnotationID: catalog.AnnotationID{Name: a.Name, Revision: a.Revision}}
+			row.RunInfo, bad = ParseRunInfo(a.Value)
 			rows = append(rows, row)
 		}
-	}
-	return rows, nil
+		return bad == nil
+	})
+	return rows, cmp.Or(err, bad)
 }
 
 // currentRun returns the run info that a view shows in the annotation called name.

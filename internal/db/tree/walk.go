@@ -64,6 +64,9 @@ func (w *Walker) SkipThrough(v Nodes, names []string) error {
 	return nil
 }
 
+// SkipDirectory leaves out what is beneath the directory that Next has just returned.
+func (w *Walker) SkipDirectory() { w.stack = w.stack[:len(w.stack)-1] }
+
 // level is a directory of the walk, with what was read of its children.
 type level struct {
 	entity int64

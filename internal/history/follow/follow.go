@@ -67,6 +67,10 @@ func (f *Follower) Follow(entity, since int64) (present *stardust.Record, backup
 // Successor returns the entity that has taken over as the same file or directory from entity after
 // a revision, or zero.
 func (f *Follower) Successor(entity, since int64) int64 {
+	present := f.NodeOrNil(f.now.Get(entity))
+	if present != nil && present.Revision <= since { // nothing has happened to the node since
+		return 0
+	}
 	versions := f.versionsOf(entity)
 	if versions == nil {
 		return 0

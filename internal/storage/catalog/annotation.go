@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"bytes"
 	"fmt"
 	"strings"
 
@@ -66,16 +67,43 @@ func (v *View) lastAnnotationRow(name string, revision int64) (row AttributeRow,
 }
 
 // Annotations calls fn, in name order, with each annotation that is set at the view's revision and whose name
-// starts with prefix, until fn returns false. prefix must be ASCII.
+// starts with prefix, until fn returns false. prefix must be ASCII. The cost does not grow with the number of past values
+// of one annotation.
 func (v *View) Annotations(prefix string, fn func(*AttributeRow) bool) error {
-	at := min(v.at, forever-1)
-	return v.AttributeRows(Root, prefix, func(a *AttributeRow) bool {
-		return a.Revision > at || a.Until <= at || fn(a)
-	})
+	for from, seeks := prefix, true; seeks; {
+		var name []byte
+		passed := 0
+		seeks = false
+		err := v.conn.query(selectEntityAttributes+`AND name >= ? AND name < ? ORDER BY name, revision`, func(s *sqlite3.Stmt) (bool, error) {
+			if !bytes.Equal(name, s.ColumnRawBlob(0)) {
+				name, passed = append(name[:0], s.ColumnRawBlob(0)...), 0
+			}
+			a, err := scanAttribute(s, Root)
+			if err != nil || v.isAttributeVisible(s) {
+				return err == nil && fn(&a), err
+			}
+			passed++
+			if passed < maxRowsScannedBeforeSeek {
+				return true, nil
+			}
+			if a.Revision <= v.at { // the visible row, if any, is still ahead
+				a, err = v.Annotation(a.Name)
+				if err != nil || a.Value != nil && !fn(&a) {
+					return false, err
+				}
+			}
+			from, seeks = string(name)+"\x00", true
+			return false, nil
+		}, Root, []byte(from), []byte(prefix+"\xff"))
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // AnnotationNames returns the sorted names of all past and present annotations that start with prefix, which must
-// be ASCII. Unlike the cost of [View.Annotations], its cost does not grow with the number of past values.
+// be ASCII. Its cost does not grow with the number of past values.
 func (v *View) AnnotationNames(prefix string) (names []string, err error) {
 	for from := prefix; ; {
 		next := ""
@@ -92,12 +120,12 @@ func (v *View) AnnotationNames(prefix string) (names []string, err error) {
 	}
 }
 
-// AnnotationValues calls fn with each value that the named annotation has had, the newest first, until fn returns
-// false.
+// AnnotationValues calls fn with each value that the named annotation has had up to the view's revision, the newest
+// first, until fn returns false.
 func (v *View) AnnotationValues(name string, fn func(*AttributeRow) bool) error {
-	return v.conn.query(`SELECT `+attributeColumns+` FROM attribute WHERE entity = 0 AND name = ? ORDER BY revision DESC`,
+	return v.conn.query(`SELECT `+attributeColumns+` FROM attribute WHERE entity = 0 AND name = ? AND revision <= ? ORDER BY revision DESC`,
 		func(s *sqlite3.Stmt) (bool, error) {
 			a, err := scanAttribute(s, Root)
 			return err == nil && fn(&a), err
-		}, []byte(name))
+		}, []byte(name), v.at)
 }

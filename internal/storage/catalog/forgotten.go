@@ -124,7 +124,7 @@ func (v *View) HasForgotten() (bool, error) {
 // of the empty tree. Revisions between two gaps are readable.
 func (v *View) LastKeptBefore(id int64) (int64, error) {
 	for {
-		kept, err := v.conn.queryInt(`SELECT id FROM log WHERE id < ? ORDER BY id DESC LIMIT 1`, id)
+		kept, err := v.CommitBefore(id)
 		if err != nil || kept == 0 {
 			return 0, err
 		}

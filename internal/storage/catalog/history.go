@@ -86,6 +86,48 @@ func (v *View) ChildVersions(parent int64, from string, fn func(*Version) bool) 
 		}, parent, []byte(from), v.at)
 }
 
+// VersionsOfName is [View.ChildVersions] for one name, the newest first.
+func (v *View) VersionsOfName(parent int64, name string, fn func(*Version) bool) error {
+	now, exists, err := v.At(LatestRevision).Child(parent, name)
+	if err != nil || exists && now.Revision <= v.at && !fn(&Version{Node: now}) {
+		return err
+	}
+	return v.pastVersionsOfName(parent, name, func(old *Version) (bool, error) {
+		if old.Until > v.at {
+			old.Until, old.Removed = 0, false
+		}
+		return fn(old), nil
+	})
+}
+
+// CountVersions returns how many versions [View.History] has of a node.
+func (v *View) CountVersions(entity int64) (int64, error) {
+	return v.conn.queryInt(`SELECT (SELECT count(*) FROM version WHERE entity = ?1 AND revision <= ?2) +
+		(SELECT count(*) FROM node WHERE entity = ?1 AND revision <= ?2)`, entity, v.at)
+}
+
+// CommitBefore returns the id of the last transaction before an id, forgotten or not, or zero if there is none.
+func (v *View) CommitBefore(id int64) (int64, error) {
+	return v.conn.queryInt(`SELECT id FROM log WHERE id < ? ORDER BY id DESC LIMIT 1`, id)
+}
+
+// CommitAfter returns the id of the first transaction after an id, forgotten or not, or zero if there is none.
+func (v *View) CommitAfter(id int64) (int64, error) {
+	return v.conn.queryInt(`SELECT id FROM log WHERE id > ? ORDER BY id LIMIT 1`, id)
+}
+
+// LogTail returns the revision after which the transaction log has at most so many stored bytes.
+func (v *View) LogTail(bytes int64) (after int64, err error) {
+	err = v.conn.query(`SELECT id, length(record) FROM log ORDER BY id DESC`, func(s *sqlite3.Stmt) (bool, error) {
+		bytes -= s.ColumnInt64(1)
+		if bytes < 0 {
+			after = s.ColumnInt64(0)
+		}
+		return bytes >= 0, nil
+	})
+	return after, err
+}
+
 // Transactions calls fn with the transactions whose id is at least from, in
 // order, until fn returns false.
 func (v *View) Transactions(from int64, fn func(*Transaction) bool) error {

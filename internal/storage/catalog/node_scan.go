@@ -147,12 +147,12 @@ func (v *View) scanTable(table string, o *NodeScan, fn func(*ScannedNode) error)
 }
 
 // ScanAttributes calls fn with each attribute of each node, in no particular order, until fn returns false. It may omit
-// file metadata, and each value whose JSON has no escape and does not fit like, a pattern of SQL's LIKE. With
-// keepsNonASCII, like applies only to the values in ASCII. A value is compact JSON, and is valid only during the call.
-// The rows are not verified.
+// file metadata, and each value whose JSON does not fit like, a pattern of SQL's LIKE. The pattern must have no slash, and
+// no character that JSON escapes. With keepsNonASCII, like applies only to the values in ASCII. A value is compact JSON, and
+// is valid only during the call. The rows are not verified.
 func (v *View) ScanAttributes(like string, keepsNonASCII bool, fn func(entity int64, name string, value []byte) bool) error {
-	// The byte 5c is a backslash. A value in a short form begins with a byte below 20.
-	mayFit := `(` + fitsLike(`value`, `?3`, keepsNonASCII) + ` OR instr(value, x'5c') OR value < x'20')`
+	// The bytes 5c75 begin the only escape that may stand for a character of the pattern. A value in a short form begins with a byte below 20.
+	mayFit := `(` + fitsLike(`value`, `?3`, keepsNonASCII) + ` OR instr(value, x'5c75') OR value < x'20')`
 	var value []byte
 	return v.conn.query(`SELECT entity, name, value FROM attribute NOT INDEXED WHERE name <> ?1 AND `+mayFit+` AND entity <> 0`+heldThen,
 		func(s *sqlite3.Stmt) (bool, error) {

@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"context"
 	"math"
 
 	"github.com/ncruces/go-sqlite3"
@@ -24,6 +25,14 @@ func (v *View) At(revision int64) *View { return &View{v.conn, revision} }
 
 // DropPageCache empties the connection's page cache, so that later queries read their pages from the file again.
 func (v *View) DropPageCache() error { return v.conn.execAll(`PRAGMA shrink_memory`) }
+
+// Interruptible calls read, and makes its queries fail with ctx's error soon after ctx has ended, also in the middle of a scan.
+func (v *View) Interruptible(ctx context.Context, read func() error) error {
+	if ctx.Done() == nil {
+		return read()
+	}
+	return v.conn.interruptible(ctx, read)
+}
 
 // Node returns the node of an entity, and whether there is one.
 func (v *View) Node(entity int64) (n Node, found bool, err error) {
@@ -68,21 +77,29 @@ func (v *View) Child(parent int64, name string) (n Node, found bool, err error) 
 // pastChild is pastNode for a name. In a kept revision only one node has a name. So the search ends at the newest
 // version that a kept revision shows, even if that version has ended: no older one can have outlasted it.
 func (v *View) pastChild(parent int64, name string) (n Node, found bool, err error) {
-	err = v.conn.query(`SELECT `+versionColumns+versionJoin+
+	err = v.pastVersionsOfName(parent, name, func(old *Version) (bool, error) {
+		if old.Until > v.at {
+			n, found = old.Node, true
+			return false, nil
+		}
+		shownFrom, err := v.FirstKeptAtOrAfter(old.Revision)
+		return shownFrom >= old.Until, err
+	})
+	return n, found, err
+}
+
+// pastVersionsOfName calls fn with the ended versions that had a name in a directory and began by the view's revision,
+// the newest first, until fn returns false or an error.
+func (v *View) pastVersionsOfName(parent int64, name string, fn func(*Version) (bool, error)) error {
+	return v.conn.query(`SELECT `+versionColumns+versionJoin+
 		`WHERE n.parent = ?1 AND n.name = ?2 AND n.revision <= ?3 ORDER BY n.revision DESC`,
 		func(s *sqlite3.Stmt) (bool, error) {
 			var old Version
 			if err := scanVersion(s, &old); err != nil {
 				return false, err
 			}
-			if old.Until > v.at {
-				n, found = old.Node, true
-				return false, nil
-			}
-			shownFrom, err := v.FirstKeptAtOrAfter(old.Revision)
-			return shownFrom >= old.Until, err
+			return fn(&old)
 		}, parent, []byte(name), v.at)
-	return n, found, err
 }
 
 // FilesWithPayload calls fn with the entity of each file whose content is the payload with the given row id, until fn

@@ -35,7 +35,7 @@ type Guard struct {
 type Job struct {
 	Host   string
 	Path   string // from the root
-	Newest int64  // the revision of its last run
+	Newest int64  // the revision of its last run; zero for a series
 	// Name is that of its series, and Source the only local directory that it imports. Each may be empty.
 	Name, Source string
 	// Deletes says that the job left nothing there but its own files.

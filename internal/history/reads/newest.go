@@ -1,0 +1,51 @@
+package reads
+
+import (
+	"iter"
+	"slices"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/inside"
+)
+
+// A search from the newest version of a path first reads FirstVersions versions, and then MoreVersions times as many in
+// each further step.
+const FirstVersions, MoreVersions = 8, 16
+
+// NewestAt is [stardust.Tree.PathHistory] with only so many of the newest versions of each path.
+func NewestAt(tree stardust.Tree, directory int64, path string, newest int) (stardust.PathHistory, error) {
+	top, err := tree.PathHistory(directory, "")
+	if err != nil {
+		return top, err
+	}
+	return inside.Of(top).NewestBeneath(newest).Resolve(path)
+}
+
+// Backward yields all versions of a path, the newest first. If the history has only the newest ones, it reads further
+// versions when they are asked for.
+func Backward(h stardust.PathHistory) iter.Seq2[stardust.PathVersion, error] {
+	return func(yield func(stardust.PathVersion, error) bool) {
+		h, last := h, stardust.PathVersion{}
+		for {
+			versions := h.Versions()
+			for _, v := range slices.Backward(versions) {
+				if last.Since != 0 && v.Since >= last.Since {
+					continue
+				}
+				last = v
+				if !yield(v, nil) {
+					return
+				}
+			}
+			if !inside.Of(h).MayLackVersions() {
+				return
+			}
+			var err error
+			h, err = inside.Of(h).Newest(len(versions) * MoreVersions)
+			if err != nil {
+				yield(stardust.PathVersion{}, err)
+				return
+			}
+		}
+	}
+}
