@@ -207,7 +207,7 @@ type PathHistory struct {
 	// Name is the path's last element, empty for the starting directory.
 	Name string
 
-	pathHistoryDoor
+	pathHistoryDoor //nolint:unused // other packages reach it through inside.Of
 	tree     Tree
 	versions tree.PathHistory
 	// newest, if not zero, is the most versions that the histories beneath this one have.

@@ -58,6 +58,8 @@ func TestMakeRebuildsAfterACommandHasReplacedASource(t *testing.T) {
 		"merge of a new directory":     {"rm -r try/src; mkdir try/src; echo second >try/src/f", merge, "second"},
 		"restore of a save":            {save, restore("app"), "first"},
 		"restore from another path":    {edit, restore("try"), "first"},
+		"restore of a time alone":      {edit + "; make -sC app; echo first >app/src/f; exit", restore("app"), "first"},
+		"restore of a saved time":      {save + "; make -sC app; sed -i s/second/first/ app/src/f; exit", restore("app"), "first"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := mounted(t, nil)
@@ -82,12 +84,14 @@ func TestMakeRebuildsAfterACommandHasReplacedASource(t *testing.T) {
 func TestOnlyReplacedContentShowsTheTimeOfItsCommand(t *testing.T) {
 	t.Parallel()
 	f := mounted(t, nil)
-	f.sh("mkdir -p app/d; for n in replaced kept imported d/removed; do echo 1 >app/$n; touch -d @1000 app/$n; done")
+	f.sh("mkdir -p app/d; for n in replaced kept touched imported d/removed; do echo 1 >app/$n; touch -d @1000 app/$n; done")
 	_, err := history.Branch(t.Context(), f.db, "app", "try", "")
 	kit.Must(t, err)
 	f.sh("for n in replaced new; do echo 2 >try/$n; touch -d @1000 try/$n; done; chmod 600 try/kept")
 	before := f.revision()
 	f.sh("rm -r app/d")
+	f.wantUndo(before)
+	f.sh("touch app/touched")
 	f.wantUndo(before)
 	_, errMerge := history.Merge(t.Context(), f.db, "try", "app", history.MergeOptions{})
 	merged := f.revision()

@@ -22,7 +22,7 @@ import (
 //  1. If the node has a stored time, and no checkout lies within its lifetime, the stored time holds. That takes no query.
 //  2. List the node's versions back to the one that brought its present content.
 //  3. If a checkout made one of those versions and thereby replaced what the path had, that commit's time holds, unless
-//     a program has set another time since.
+//     a program has set another time since. The same applies if it made the content look older than it is at that path.
 //  4. Otherwise the stored time holds, or without one the time of the commit that brought the content.
 
 // maxKnownContents bounds each map of ContentTimes.
@@ -152,7 +152,8 @@ func unlessTimeWasSet(v *catalog.View, entity int64, stored time.Time, versions 
 }
 
 // replacesAtPath reports whether a commit has put a file at a path that had other content, as the undo of an editor's save
-// does. If the state before the commit is forgotten, it assumes so of every file that the commit has not created.
+// does, or has backdated the content there. If the state before the commit is forgotten, it assumes so of every file that the
+// commit has not created.
 func (c *ContentTimes) replacesAtPath(v *catalog.View, n *catalog.Node, revision int64) (replaces bool, err error) {
 	first, err := cached(&c.firstEntities, revision, func() (int64, error) { return firstEntityOf(v, revision) })
 	if err != nil || first != 0 {
@@ -163,7 +164,28 @@ func (c *ContentTimes) replacesAtPath(v *catalog.View, n *catalog.Node, revision
 		then, _, err = v.At(revision).Node(n.Entity)
 	}
 	former, errFormer := c.formerNode(v, &then, revision)
-	return former.File && former.Payload != n.Payload, cmp.Or(err, errFormer)
+	err = cmp.Or(err, errFormer)
+	if err != nil || !former.File || former.Payload != n.Payload {
+		return former.File, err
+	}
+	return isBackdated(v, &former, n.Entity, revision)
+}
+
+// isBackdated reports whether a commit has given a file an earlier time than any that the former file at its path has had
+// with the same content. A build may have seen other content since that time. The undo of a touch is no such commit.
+func isBackdated(v *catalog.View, former *catalog.Node, entity, revision int64) (bool, error) {
+	now, errNow := StoredFile(v.At(revision), entity)
+	versions, _, errVersions := v.VersionsWithSameContent(former, 0)
+	if err := cmp.Or(errNow, errVersions); err != nil || now.MTime.IsZero() {
+		return false, err
+	}
+	for _, version := range versions {
+		then, err := StoredFile(v.At(version), former.Entity)
+		if err != nil || !then.MTime.IsZero() && !then.MTime.After(now.MTime) {
+			return false, err
+		}
+	}
+	return true, nil
 }
 
 // firstEntityOf returns the first id that a commit has taken, if the state before that commit is forgotten, and otherwise

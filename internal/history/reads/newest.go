@@ -8,9 +8,12 @@ import (
 	"github.com/stardustdb/stardust/internal/inside"
 )
 
-// A search from the newest version of a path first reads FirstVersions versions, and then MoreVersions times as many in
-// each further step.
-const FirstVersions, MoreVersions = 8, 16
+const (
+	// FirstVersions is how many versions a search from the newest version of a path reads at first.
+	FirstVersions = 8
+	// MoreVersions is the factor by which that number grows in each further step.
+	MoreVersions = 16
+)
 
 // NewestAt is [stardust.Tree.PathHistory] with only so many of the newest versions of each path.
 func NewestAt(tree stardust.Tree, directory int64, path string, newest int) (stardust.PathHistory, error) {
