@@ -190,7 +190,7 @@ func measureCalls(t *testing.T, large string, pages *atomic.Int64) (counts []int
 func (w *world) age(large string) map[string]func() string {
 	fixed := func(value any) func() string { return func() string { return fmt.Sprint(value) } }
 	source := w.local(map[string]string{"a": "a", "b": "b"})
-	for _, name := range strings.FieldsSeq("docs/a docs/b docs/gone site/s box/a box/f box/gone") {
+	for name := range strings.FieldsSeq("docs/a docs/b docs/gone site/s box/a box/f box/gone") {
 		w.write(w.Context(), "/work/"+name, name)
 		w.succeeds("patch", w.file, "/work/"+name, `{"owner":"ada"}`)
 	}

@@ -154,7 +154,7 @@ func (v *View) ScanAttributes(like string, keepsNonASCII bool, fn func(entity in
 	// The bytes 5c75 begin the only escape that may stand for a character of the pattern. A value in a short form begins with a byte below 20.
 	mayFit := `(` + fitsLike(`value`, `?3`, keepsNonASCII) + ` OR instr(value, x'5c75') OR value < x'20')`
 	var value []byte
-	return v.conn.query(`SELECT entity, name, value FROM attribute NOT INDEXED WHERE name <> ?1 AND `+mayFit+` AND entity <> 0`+heldThen,
+	return v.conn.query(`SELECT entity, name, value FROM attribute NOT INDEXED WHERE name <> ?1 AND `+mayFit+` AND entity > 0`+heldThen,
 		func(s *sqlite3.Stmt) (bool, error) {
 			value = appendDecodedValue(value[:0], s.ColumnRawBlob(2))
 			return fn(s.ColumnInt64(0), string(s.ColumnRawBlob(1)), value), nil
