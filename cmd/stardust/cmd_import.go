@@ -98,7 +98,9 @@ other extended attributes, such as access lists).`,
 				}
 			}
 			if !cmd.Flags().Changed("into") {
-				noticeIfDestinationIsLocal(e, args[1], optionalArgument(args, 2))
+				if !cmd.Flags().Changed("series") { // a job with a name usually imports a snapshot under its original's path
+					noticeIfDestinationIsLocal(e, args[1], optionalArgument(args, 2))
+				}
 				return im.run(cmd.Context(), e, args[0], oneSource(args[1], cleanPath(optionalArgument(args, 2))))
 			}
 			return im.run(cmd.Context(), e, args[0], sourcesUnder(cleanPath(under), args[1:]))
@@ -230,9 +232,10 @@ func (im *importFlags) store(ctx context.Context, e *env, s *open.Session, list 
 		return nil, err
 	}
 	defer delayGarbageCollection()()
-	report, err := im.transfer(ctx, e, s, list)
+	tracked, commits := stardust.TrackCommits(ctx)
+	report, err := im.transfer(tracked, e, s, list)
 	if err == nil {
-		err = im.setTag(ctx, e, s, report)
+		err = im.setTag(ctx, e, s, report, cmp.Or(commits.Last(), report.Revision)) // the latest revision may be another writer's
 	}
 	err = im.summarize(ctx, e, "Imported", list.describeDestinations(report), report, err)
 	switch {
@@ -257,7 +260,7 @@ func (im *importFlags) printDryRun(ctx context.Context, e *env, s *open.Session,
 	return report, im.summarize(ctx, e, "Would import", list.describeDestinations(report), report, err)
 }
 
-func (im *importFlags) setTag(ctx context.Context, e *env, s *open.Session, report *stardust.TransferReport) error {
+func (im *importFlags) setTag(ctx context.Context, e *env, s *open.Session, report *stardust.TransferReport, revision int64) error {
 	switch {
 	case im.tag == "":
 		return nil
@@ -267,7 +270,7 @@ func (im *importFlags) setTag(ctx context.Context, e *env, s *open.Session, repo
 	}
 	// The tag's commit has the time of the import. --print-commit prints the import's own commit, which undo takes.
 	return s.DB.Run(queue.WithTracker(ctx, nil), &stardust.RunOptions{Time: im.time}, func(ctx context.Context) error {
-		return moveTag(ctx, e, s.DB, im.tag, report.Revision)
+		return moveTag(ctx, e, s.DB, im.tag, revision)
 	})
 }
 
