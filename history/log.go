@@ -62,37 +62,58 @@ func (o *LogOptions) eachEntry(ctx context.Context, db *stardust.DB, yield func(
 	if err := o.narrowToLast(ctx, &l); err != nil {
 		return err
 	}
-	for revision, err := range inside.Of(db).CommitsAfter(ctx, max(o.From, 1)-1) {
-		if err != nil || revision > o.Until {
-			return err
+	for after := max(o.From, 1) - 1; ; {
+		page, errPage := o.readPage(ctx, &l, after)
+		for i := range page {
+			entry, err := o.entryOf(ctx, &l, &page[i])
+			if err != nil || !yield(entry) {
+				return err
+			}
+			after = page[i].ID
 		}
-		entry, err := o.entryEndingAt(ctx, &l, revision)
-		if err != nil || entry != nil && !yield(*entry) {
-			return err
+		if errPage != nil || len(page) == 0 {
+			return errPage
 		}
 	}
-	return nil
 }
 
-// entryEndingAt returns the entry whose last commit is that of a revision, or nil.
-func (o *LogOptions) entryEndingAt(ctx context.Context, l *runLog, revision int64) (*Entry, error) {
-	ends, err := o.endsEntry(l, revision)
-	if err != nil || !ends {
-		return nil, err
+// logPageSize bounds a page of the log, in commits plus facts.
+const logPageSize = 512
+
+// readPage returns the last commits of the next entries after a revision. If a forget overtakes a slow reader, the entries
+// that were read ahead can then be marked as forgotten.
+func (o *LogOptions) readPage(ctx context.Context, l *runLog, after int64) (page []stardust.Transaction, _ error) {
+	size := 0
+	for revision, err := range inside.Of(l.db).CommitsAfter(ctx, after) {
+		if err != nil || revision > o.Until || size >= logPageSize {
+			return page, err
+		}
+		ends, err := o.endsEntry(l, revision)
+		var t stardust.Transaction
+		if err == nil && ends {
+			t, err = reads.TransactionAt(l.db, revision)
+		}
+		if err != nil {
+			return page, err
+		}
+		if t.ID != 0 {
+			page, size = append(page, t), size+1+len(t.Facts)
+		}
 	}
-	t, err := reads.TransactionAt(l.db, revision)
-	if err != nil || t.ID == 0 {
-		return nil, err
-	}
-	entry := RunEntry{Entry: Entry{Transaction: t, Run: t.Run(), Next: timeAfter(l.db, revision)}}
+	return page, nil
+}
+
+// entryOf returns the entry that ends with a commit.
+func (o *LogOptions) entryOf(ctx context.Context, l *runLog, t *stardust.Transaction) (_ Entry, err error) {
+	entry := RunEntry{Entry: Entry{Transaction: *t, Run: t.Run(), Next: timeAfter(l.db, t.ID)}}
 	if o.Commits {
-		err = entry.add(ctx, l.db, &t, l.options)
+		err = entry.add(ctx, l.db, t, l.options)
 	} else {
 		err = l.addChanges(ctx, &entry)
 	}
 	_, gone := l.db.AsOf(t.ID) // a forget may have come since the commit was read, and left only some changes
 	entry.Transaction.Forgotten = t.Forgotten || errors.Is(gone, stardust.StatusNotFound)
-	return &entry.Entry, err
+	return entry.Entry, err
 }
 
 // endsEntry reports whether the commit of a revision is the last commit of a log entry.
