@@ -132,7 +132,7 @@ func (f *forgetJob) newCheckedDecision(ctx context.Context, maySkipCheck bool) (
 	if e.guest != nil { // the holder checks
 		return f.newDecision(ctx)
 	}
-	if maySkipCheck && !e.hasCheckedTables.Load() {
+	if maySkipCheck && !e.hasCheckedTables.Load() && !e.mayHaveLostLogTail(ctx) {
 		d, err := f.newDecision(ctx)
 		if err == nil && f.report.keepsAll() {
 			d.isUnchecked = true
@@ -143,6 +143,16 @@ func (f *forgetJob) newCheckedDecision(ctx context.Context, maySkipCheck bool) (
 		return nil, err
 	}
 	return f.newDecision(ctx)
+}
+
+// mayHaveLostLogTail reports whether the newest commits seem to be missing from the log. A forget would then find nothing to
+// remove, and would report success instead of the damage.
+func (e *Engine) mayHaveLostLogTail(ctx context.Context) (isBehind bool) {
+	err := e.Catalog.Read(ctx, catalog.LatestRevision, func(v *catalog.View) (err error) {
+		isBehind, err = v.IsLogBehindNodes()
+		return err
+	})
+	return isBehind || err != nil
 }
 
 func (f *forgetJob) newDecision(ctx context.Context) (d *forgetDecision, err error) {

@@ -111,6 +111,13 @@ func (v *View) CommitBefore(id int64) (int64, error) {
 	return v.conn.queryInt(`SELECT id FROM log WHERE id < ? ORDER BY id DESC LIMIT 1`, id)
 }
 
+// IsLogBehindNodes reports whether some node is newer than the last transaction, which only damage can cause. It reads
+// just the ends of the two tables.
+func (v *View) IsLogBehindNodes() (bool, error) {
+	isBehind, err := v.conn.queryInt(`SELECT (SELECT max(entity) FROM node) > coalesce((SELECT max(id) FROM log), 0)`)
+	return isBehind != 0, err
+}
+
 // CommitAfter returns the id of the first transaction after an id, forgotten or not, or zero if there is none.
 func (v *View) CommitAfter(id int64) (int64, error) {
 	return v.conn.queryInt(`SELECT id FROM log WHERE id > ? ORDER BY id LIMIT 1`, id)
