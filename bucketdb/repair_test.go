@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
@@ -190,6 +191,8 @@ func nights(t *testing.T, expire bool) (*stardust.DB, objectstore.Store) {
 		if mustPush(t, db, store); expire && night == 2 {
 			collectAll(t, store)
 		}
+		// Packs of one millisecond sort at random, and a pack's name can be one millisecond ahead of the clock.
+		time.Sleep(2 * time.Millisecond)
 	}
 	return db, store
 }
