@@ -10,7 +10,8 @@ await withPage(async ({ address, page, row, button, said, put, text, shoot }) =>
   for (const name of ['a', 'b', 'c']) await put(`Documents/Archive/bill ${name}.txt?attributes=${attributes}`, 'a line\n'.repeat(30));
 
   const { keyboard } = page, box = page.getByRole('searchbox'), list = page.locator('#list');
-  const hasFocus = (promise, locator) => eventually(promise, () => locator.evaluate(element => element === element.ownerDocument.activeElement));
+  // One query finds the element and its focus, since a commit may replace the element at any moment.
+  const hasFocus = (promise, locator) => eventually(promise, async () => await locator.and(page.locator(':focus')).count() === 1);
   const showsDetails = name => page.locator('#panel').getByRole('heading', { name }).waitFor();
   const isInView = async locator => {
     const { x, y, width, height } = await locator.boundingBox();
@@ -30,10 +31,13 @@ await withPage(async ({ address, page, row, button, said, put, text, shoot }) =>
   await keyboard.press('ArrowDown');
   await keyboard.press('ArrowDown');
   await hasFocus('Arrow Down leads through the suggestions to the list', list);
+  const column = page.locator('#columns').getByText('labels');
+  await column.waitFor();
   await box.fill('');
   await keyboard.type('bill');
   await keyboard.press('Enter');
   await keyboard.press('ArrowDown');
+  await column.waitFor({ state: 'detached' }); // until then, the rows are those of the first search
   await page.locator('#row-0.active').waitFor();
   await keyboard.press('i');
   await showsDetails('bill a.txt');
