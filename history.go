@@ -207,7 +207,8 @@ type PathHistory struct {
 	// Name is the path's last element, empty for the starting directory.
 	Name string
 
-	pathHistoryDoor //nolint:unused // other packages reach it through inside.Of
+	//lint:ignore U1000 other packages reach it through inside.Of
+	pathHistoryDoor
 	tree     Tree
 	versions tree.PathHistory
 	// newest, if not zero, is the most versions that the histories beneath this one have.

@@ -20,6 +20,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
 	"github.com/stardustdb/stardust/internal/db/replica"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 	"github.com/stardustdb/stardust/internal/testing/s3test"
@@ -191,10 +192,18 @@ func nights(t *testing.T, expire bool) (*stardust.DB, objectstore.Store) {
 		if mustPush(t, db, store); expire && night == 2 {
 			collectAll(t, store)
 		}
-		// Packs of one millisecond sort at random, and a pack's name can be one millisecond ahead of the clock.
-		time.Sleep(2 * time.Millisecond)
+		awaitLaterPackNames(t, store)
 	}
 	return db, store
+}
+
+// awaitLaterPackNames makes the next pack sort after all others. Names of one millisecond sort at random.
+func awaitLaterPackNames(t *testing.T, store objectstore.Store) {
+	t.Helper()
+	for _, path := range pathsUnder(t, store, bucket.PackPrefix) {
+		name, _ := bucket.ParsePackPath(path)
+		kit.Eventually(t, "the next millisecond", func() bool { return time.Now().UnixMilli() > bucket.PackTimestamp(name) })
+	}
 }
 
 // nth returns the name of an object under a prefix, counted from the end.
