@@ -354,6 +354,7 @@ func TestADiscardedTrialHandsTheBaseBack(t *testing.T) {
 		"one revision":       worked + "mark r; branch app ci; merge try ci at=r; DISCARD; merge try app at=r; undo; list /try>/app:1; undo; list /try>/app:0",
 		"an earlier undo":    worked + "merge try app; mark r; put try/b 1; " + trial + "DISCARD; undo r; list /try>/app:2",
 		"a later undo":       worked + trial + "DISCARD; merge try app; mark r; branch app x; undo r; merge try x ! no_base; merge try app",
+		"its origin goes":    worked + "branch try sub; put sub/b 1; branch try ci fork; merge sub ci; DISCARD; merge try app; delete try; merge sub app; has app a=1 b=1",
 	} {
 		stories[name] = strings.ReplaceAll(steps, "DISCARD", "delete ci force")
 		stories[name+", by rm"] = strings.ReplaceAll(steps, "DISCARD", "rm ci")

@@ -49,8 +49,9 @@ func (g *branchGraph) trueFallbacks(branch *tree.Tag) []tree.Fallback {
 }
 
 // hasPassedWorkOn reports whether a trial may have been merged somewhere since it got the merge that left a fallback.
+// A later target alone does not show that, because the deletion of a branch gives a new target to all tags that named it.
 func hasPassedWorkOn(trial *tree.Tag, left *tree.Fallback) bool {
-	return trial.Target == nil || trial.Unclear != 0 || trial.Target.Since > left.Until
+	return trial.Target == nil || trial.Unclear != 0 || trial.Target.Since > left.Until && trial.Revision >= left.Until
 }
 
 // fallbacksAfterMerge returns the fallbacks that a branch has after a merge into a target.

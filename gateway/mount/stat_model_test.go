@@ -141,9 +141,10 @@ func (m *statModel) both(do func(root string) error) {
 	kit.Must(m.t, do(m.dir), do(m.local))
 }
 
+// newContent returns a line that no file has, not even after appends: a put of equal content changes nothing.
 func (m *statModel) newContent() []byte {
 	m.writes++
-	return fmt.Append(nil, m.writes)
+	return fmt.Appendln(nil, m.writes)
 }
 
 func (m *statModel) write(name string) {

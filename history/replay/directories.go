@@ -43,7 +43,10 @@ func (s *commitStep) directoryInTarget(entity int64) int64 {
 	}
 	s.broughtBack[entity] = true
 	to, occupant := s.destination(c)
-	s.createNodeAt(c, to, occupant != nil || s.branches[entity]) // a merge would take a part of a branch for removals
+	if occupant != nil || s.branches[entity] { // a merge would take a part of a branch for removals
+		c.conflict = KindRemoved
+	}
+	s.createNodeAt(c, to, c.conflict != "")
 	return c.now.Entity
 }
 
@@ -60,8 +63,14 @@ func (r *replayer) removeUnusedDirectories(ctx context.Context) error {
 		if at == "" || isChanged {
 			continue
 		}
-		if err := target.Delete(at, nil); !status.HasCode(err, stardust.CodeNotEmpty) {
-			r.Fail(err)
+		err := target.Delete(at, nil)
+		if status.HasCode(err, stardust.CodeNotEmpty) {
+			continue
+		}
+		r.Fail(err)
+		asCopy := r.open[entity][conflictKey{kind: KindRemoved}]
+		if asCopy != nil && asCopy.kept != 0 {
+			asCopy.isSettled = true
 		}
 	}
 	return nil

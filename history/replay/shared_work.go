@@ -11,6 +11,7 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"path"
 	"slices"
 	"strings"
 
@@ -178,13 +179,36 @@ func (s *commitStep) pathInMerge(m *sharedMerge, c *change) string {
 	case !s.includesForgotten, s.hasWorkAt(m, after):
 		return after
 	case c.before != nil:
-		return before
+		return cmp.Or(s.pathAfterSharedMove(m, c, before), before)
 	}
 	parent, isWithin := relative(s.before, c.after.Parent)
 	if isWithin {
 		return parent + "/" + c.after.Name
 	}
 	return after
+}
+
+// pathAfterSharedMove returns the path to which both merges have moved a node from a former one, or "". Forgotten commits
+// have moved the node on from there, so only the target still knows that path.
+func (s *commitStep) pathAfterSharedMove(m *sharedMerge, c *change, former string) string {
+	if former == "" || c.now == nil || s.NodeOrNil(s.base.Resolve(m.branch+former)) != nil {
+		return ""
+	}
+	at, isWithin := strings.CutPrefix(s.pathIfExists(s.theirs, c.now.Entity), s.pathIfExists(s.theirs, m.theirs.directory)+"/")
+	at = "/" + at
+	if !isWithin || !s.hasWorkAt(m, at) || s.ourDirectoryOf(m, at) == nil {
+		return ""
+	}
+	isSameNode := s.StateToCopy(s.base, s.NodeOrNil(s.base.Resolve(m.branch+at))).IsLike(s.StateToCopy(c.beforeIn, c.before))
+	if !isSameNode {
+		return ""
+	}
+	return at
+}
+
+// ourDirectoryOf returns the directory that the source has above a path in the merge's target after the step, or nil.
+func (s *commitStep) ourDirectoryOf(m *sharedMerge, at string) *stardust.Record {
+	return s.NodeOrNil(s.after.Resolve(path.Dir(s.pathIfExists(s.after, m.directory) + at)))
 }
 
 // theirNode returns what a tree of the target has at a path in the merge's target, or nil.
@@ -224,8 +248,12 @@ func (s *commitStep) rebaseChange(m *sharedMerge, c *change, at string) {
 func (s *commitStep) rebase(m *sharedMerge, c *change, version *stardust.Record, at string) {
 	placed := *version
 	placed.Parent = cmp.Or(c.after, c.before).Parent
-	if c.before != nil && s.PathOf(s.before, c.entity) == s.pathIfExists(s.before, m.directory)+at {
+	switch {
+	case c.before == nil:
+	case s.PathOf(s.before, c.entity) == s.pathIfExists(s.before, m.directory)+at:
 		placed.Parent = c.before.Parent
+	case s.ourDirectoryOf(m, at) != nil:
+		placed.Parent = s.ourDirectoryOf(m, at).Entity
 	}
 	if c.before == nil { // each merge has made a node of its own
 		present := s.theirNode(m, s.theirs, at)

@@ -53,17 +53,29 @@ func TestCorrectionsOfWorkThatBothHaveMergedStay(t *testing.T) {
 	}
 }
 
+func TestAForgottenMoveAfterAMoveThatBothHaveMergedStays(t *testing.T) {
+	t.Parallel()
+	need.SlowUnderWine(t)
+	for to, want := range map[string]string{"d/f/m": "d/a=0 d/b=0 d/f/m=0", "d/c": "d/a=0 d/b=0 d/c=0"} {
+		db, report := replayed(t, unbranched+"; fork s; mv s/e s/f", "publish s; mv d/f/c "+to+"; forget", "publish s")
+		if published(db) != want || len(report.Conflicts) > 0 {
+			t.Errorf("%s, want %s; %s", published(db), want, summary(report.Conflicts))
+		}
+	}
+}
+
 func TestWorkStaysInItsDirectoryAndBlamesNobodyWrongly(t *testing.T) {
 	t.Parallel()
 	need.SlowUnderWine(t)
 	const leftOut, refused = "put s/a 1; publish s; ", "/d/a merge /s /d"
 	for _, c := range []struct{ ours, theirs, want, conflicts string }{
 		{"put d/e/c 1", "rm d", "d/e/c~=1", "/d/e/c removed /d/e/c~"},
-		{"put d/e/c 1", "rm d/e; put d/e 2", "d/a=0 d/b=0 d/e~/c~=1 d/e=2", "/d/e/c removed /d/e~/c~"},
+		{"put d/e/c 1", "rm d/e; put d/e 2", "d/a=0 d/b=0 d/e~/c~=1 d/e=2", "/d/e/c removed /d/e~/c~, /d/e removed /d/e~"},
 		{"put d/e/c 1", "put d/e/c 2; mv d/e/c d/c; rm d/e", "d/a=0 d/b=0 d/c~=1 d/c=2", "/d/e/c content /d/c~ /d/c"},
 		{"put d/e/n 1; rm d/e/n", "rm d", "", ""},
+		{"put d/e/n 1; rm d/e/n", "rm d/e; put d/e 2", "d/a=0 d/b=0 d/e=2", ""},
 		{"mv d/a d/e/a", "rm d/e", "d/a=0 d/b=0", "/d/e/a move /d/a"},
-		{"put s/e/c 1; put s/e/n 1", "discard s", "d/a=0 d/b=0 d/e/c=0 s~/e/c~=1 s~/e/n~=1", "/s/e/c removed /s~/e/c~, /s/e/n directory /s~/e/n~"},
+		{"put s/e/c 1; put s/e/n 1", "discard s", "d/a=0 d/b=0 d/e/c=0 s~/e/c~=1 s~/e/n~=1", "/s/e/c removed /s~/e/c~, /s removed /s~, /s/e/n directory /s~/e/n~"},
 		{
 			"put s/f/n 1; " + leftOut + "put d/f/n 2; put d/f/m 2; mv d/b d/f/b", "put d/a 2",
 			"d/a=2 d/e/c=0 d/f/b=0 d/f/m=2 d/f/n~=2", refused + ", /d/f/n follows_left_out removed /d/f/n~",
