@@ -143,10 +143,12 @@ func (r *replayer) isChangedByTarget(directory int64) bool {
 		return changed
 	}
 	for pair, err := range r.theirs.Compare(r.base, r.PathOf(r.base, directory)) {
-		r.Fail(err)
-		if pair.After == nil {
-			changed = err != nil || !r.targetPurge.Takes(pair.Before.Entity, pair.Before.Revision)
-		} else {
+		switch {
+		case !r.Succeeded(err): // the target may have a file in place of a directory above
+			changed = true
+		case pair.After == nil:
+			changed = !r.targetPurge.Takes(pair.Before.Entity, pair.Before.Revision)
+		default:
 			changed = r.targetChange(pair.After.Entity).touched
 		}
 		if changed {

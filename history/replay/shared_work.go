@@ -191,16 +191,17 @@ func (s *commitStep) pathInMerge(m *sharedMerge, c *change) string {
 // pathAfterSharedMove returns the path to which both merges have moved a node from a former one, or "". Forgotten commits
 // have moved the node on from there, so only the target still knows that path.
 func (s *commitStep) pathAfterSharedMove(m *sharedMerge, c *change, former string) string {
-	if former == "" || c.now == nil || s.NodeOrNil(s.base.Resolve(m.branch+former)) != nil {
+	if former == "" || c.entity > s.common || s.NodeOrNil(s.base.Resolve(m.branch+former)) != nil {
 		return ""
 	}
-	at, isWithin := strings.CutPrefix(s.pathIfExists(s.theirs, c.now.Entity), s.pathIfExists(s.theirs, m.theirs.directory)+"/")
+	merged := s.theirs
+	first, err := s.to.KeptFrom(m.theirs.first)
+	if err == nil && m.theirs.first != 0 {
+		merged = first.Tree()
+	}
+	at, isWithin := strings.CutPrefix(s.pathIfExists(merged, c.entity), s.pathIfExists(merged, m.theirs.directory)+"/")
 	at = "/" + at
 	if !isWithin || !s.hasWorkAt(m, at) || s.ourDirectoryOf(m, at) == nil {
-		return ""
-	}
-	isSameNode := s.StateToCopy(s.base, s.NodeOrNil(s.base.Resolve(m.branch+at))).IsLike(s.StateToCopy(c.beforeIn, c.before))
-	if !isSameNode {
 		return ""
 	}
 	return at

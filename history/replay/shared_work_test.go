@@ -64,6 +64,15 @@ func TestAForgottenMoveAfterAMoveThatBothHaveMergedStays(t *testing.T) {
 	}
 }
 
+func TestAReplayGoesOnWhereAFileHasReplacedTheParentOfABranch(t *testing.T) {
+	t.Parallel()
+	need.SlowUnderWine(t)
+	db, report := replayed(t, unbranched+"; put p/x 0; fork p/s", "put p/s/a 1; publish p/s", "mv p q; put p 1")
+	if !strings.Contains(show(db, db.Tree()), "q/s/a=1") {
+		t.Errorf("%s; %s", show(db, db.Tree()), summary(report.Conflicts))
+	}
+}
+
 func TestWorkStaysInItsDirectoryAndBlamesNobodyWrongly(t *testing.T) {
 	t.Parallel()
 	need.SlowUnderWine(t)
