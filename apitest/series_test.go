@@ -47,8 +47,11 @@ func TestTheSeriesCatchPlantedBugs(t *testing.T) {
 	need.Long(t)
 	for name, bug := range map[string]plant.Bug{
 		"a series of puts lasts while its path exists": { // the rule of release a38e37b7
-			File: "../internal/db/engine/retention.go", Right: "Files: row.Files,",
-			Wrong: "Files: slices.DeleteFunc(row.Files, func(p string) bool { _, there, _ := tree.FileAt(v, p); return !there }),",
+			File: "../internal/db/engine/retention.go", Right: "runs, history := runsOf(rows)",
+			Wrong: `runs, history := runsOf(rows)
+				for _, run := range runs {
+					run.Files = slices.DeleteFunc(run.Files, func(p string) bool { _, there, _ := tree.FileAt(v, p); return !there })
+				}`,
 		},
 		"a series ends at one run": {
 			File: "../internal/db/engine/retention.go", Right: "info.PutBefore = putBefore", Wrong: "",

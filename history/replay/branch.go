@@ -253,8 +253,7 @@ func (r *replayer) lastWriteIn(ctx context.Context, directory int64, before star
 		}
 		after := then.Tree().WithContext(ctx)
 		for pair, err := range after.Compare(before, r.PathOf(after, directory)) {
-			r.Fail(err)
-			if pair.After != nil && pair.After.Kind == stardust.KindFile {
+			if !r.Succeeded(err) || pair.After != nil && pair.After.Kind == stardust.KindFile { // the earlier tree may have a file above the path
 				last = t.ID
 			}
 		}
