@@ -266,16 +266,17 @@ func (p *played) merge(source, target *line) bool {
 		target.files = before
 		return false
 	}
-	if options.Since != "" && merged.Commit == 0 { // nothing records such a merge, so its skips are not settled
-		return false
+	isWhole := options.At == "" && options.Since == ""
+	if merged.Commit == 0 { // nothing records such a merge, so it settles no skip, neither its own nor one of a merge into its source
+		return isWhole
 	}
 	target.head = p.commit(result, targetHead, head)
 	if options.Since != "" {
 		source.isUnclear, target.isUnclear = true, true
-	} else if merged.Commit != 0 {
+	} else {
 		source.takers = map[*line]bool{target: true}
 	}
-	return options.At == "" && options.Since == ""
+	return isWhole
 }
 
 // undo takes back a merge. If the merge has published all work, the source may be deleted before, and brought back.
