@@ -18,6 +18,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/check"
+	"github.com/stardustdb/stardust/bucketdb/internal/lease"
 	"github.com/stardustdb/stardust/internal/base/clock"
 	"github.com/stardustdb/stardust/internal/db/commit"
 	"github.com/stardustdb/stardust/internal/db/payload"
@@ -188,7 +189,13 @@ func (w *world) collectAsPlanned() {
 	for _, o.DryRun = range []bool{true, false} {
 		p := w.collect(o)
 		p.rate = 0
-		if w.hurry(p, mostCalls); !p.done {
+		w.hurry(p, mostCalls)
+		// A GC that appends must first wait out the lease of a writer that cannot go on.
+		for began := time.Now(); !p.done && time.Since(began) < 2*lease.Term; {
+			w.sleep(100 * time.Millisecond)
+			w.hurry(p, mostCalls)
+		}
+		if !p.done {
 			w.fail("stuck: a GC does not come to an end")
 		}
 		reports = append(reports, *p.report)

@@ -79,6 +79,9 @@ func TestRareSchedules(t *testing.T) {
 	t.Run("a gc could begin at a spare that lies after a batch with a snapshot", func(t *testing.T) {
 		simulateAll(t, slices.Values([]uint64{1051}), variant{})
 	})
+	t.Run("a gc waits out the lease of a stalled writer", func(t *testing.T) {
+		simulateAll(t, slices.Values([]uint64{1363713602}), variant{live: true})
+	})
 }
 
 // simulateAll runs the schedules of some seeds, and logs what they have reached.
