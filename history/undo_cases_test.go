@@ -190,6 +190,7 @@ func TestUndoFollowsSaves(t *testing.T) {
 		"a later rotation":                         `put a 1 & put b 2; *patch b {"s":1}; rm b & mv a b & put a 3 => ` + nothing,
 		"a later swap of directories":              `put d/a 1 & put e/b 2; *patch d {"s":1} & patch e {"s":2}; mv d t & mv e d & mv t e; patch d/b {"stardust/file":null} => d/ d/b=2 e/ e/a=1`,
 		"a swap, and a child that has left since":  `put d/a 1 & put e/b 2 & mkdir f; *mv d t & mv e d & mv t e; mv d/b f/b; mv e/a f/a => d/ e/ f/ f/a=1 f/b=2`,
+		"a swap through a directory's own child":   `put b/y 2 & mkdir b/b & put c/z 3; *mv c t & mv b/b c & mv t b/b & mv b t & mv c b & mv t c; patch c {"s":1} => b/{"s":1} b/b/ b/y=2 c/ c/z=3`,
 		"a later swap of empty directories":        `mkdir d & mkdir e; *patch d {"s":1} & patch e {"s":2}; mv d t & mv e d & mv t e & patch d {"t":1} & patch e {"t":2} => d/{"t":1} e/{"t":2}`,
 		"a later rotation of directories":          `put d/a 1 & put e/b 2; *patch e {"s":1}; rm e & mv d e & put d/c 3 => ` + nothing,
 		"a temporary file in use":                  `put a 1; *patch a {"s":1}; put t 2; put t 3; mv t a => ` + nothing,

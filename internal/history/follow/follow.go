@@ -31,6 +31,7 @@ type Follower struct {
 	now stardust.Tree
 
 	swapped       map[int64]int64                       // a cache of SuccessorInSwap
+	newParents    map[int64]map[string][]int64          // a cache of newParentsOf, by revision
 	annotations   map[int64]map[string]bool             // a cache of HasAnnotation, by revision
 	firstVersions map[reads.Slot][]stardust.PathVersion // a cache of arrivals
 }
@@ -38,7 +39,7 @@ type Follower struct {
 // New returns a Follower to the tree now. Only one goroutine may use it.
 func New(ctx context.Context, db *stardust.DB, now stardust.Tree) Follower {
 	return Follower{
-		ctx: ctx, db: db, now: now,
+		ctx: ctx, db: db, now: now, newParents: make(map[int64]map[string][]int64),
 		swapped: make(map[int64]int64), annotations: make(map[int64]map[string]bool), firstVersions: make(map[reads.Slot][]stardust.PathVersion),
 	}
 }
@@ -165,24 +166,69 @@ func (f *Follower) SuccessorInSwap(entity, revision int64) int64 {
 		return known
 	}
 	f.swapped[entity] = 0 // also ends a recursion
-	before, after := f.tree(f.db.KeptBefore(revision)), f.tree(f.db.KeptFrom(revision))
-	old := f.NodeOrNil(before.Get(entity))
-	for vacated := old; vacated != nil; {
+	s := swap{revision: revision, before: f.tree(f.db.KeptBefore(revision)), after: f.tree(f.db.KeptFrom(revision))}
+	s.old = f.NodeOrNil(s.before.Get(entity))
+	f.swapped[entity] = f.endOfChain(&s, s.old, 0)
+	return f.swapped[entity]
+}
+
+// swap is a commit that has removed the node old, perhaps to make it anew.
+type swap struct {
+	revision      int64
+	before, after stardust.Tree
+	old           *stardust.Record
+}
+
+// endOfChain follows a swap from a place that it has vacated, and returns the successor of s.old, or zero. A place within
+// s.old itself is now within that successor, so each directory that could be the successor is then tried as assumed.
+func (f *Follower) endOfChain(s *swap, vacated *stardust.Record, assumed int64) int64 {
+	for seen := make(map[int64]bool); vacated != nil && !seen[vacated.Entity]; { // a wrong assumption may lead in a circle
+		seen[vacated.Entity] = true
 		parent := vacated.Parent
-		if parent != 0 && f.NodeOrNil(after.Get(parent)) == nil {
-			parent = cmp.Or(f.SuccessorInSwap(parent, revision), parent)
+		switch {
+		case parent == s.old.Entity && assumed == 0:
+			for _, made := range f.newParentsOf(s, vacated.Name) {
+				if f.endOfChain(s, vacated, made) == made {
+					return made
+				}
+			}
+			return 0
+		case parent == s.old.Entity:
+			parent = assumed
+		case parent != 0 && f.NodeOrNil(s.after.Get(parent)) == nil:
+			parent = cmp.Or(f.SuccessorInSwap(parent, s.revision), parent)
 		}
-		heir := f.NodeOrNil(after.Lookup(parent, vacated.Name))
+		heir := f.NodeOrNil(s.after.Lookup(parent, vacated.Name))
 		if heir == nil {
 			break
 		}
-		formerly := f.NodeOrNil(before.Get(heir.Entity))
-		if formerly == nil && vacated != old && heir.Kind == old.Kind && f.isRecreatedBySwap(old, heir, before, after) {
-			f.swapped[entity] = heir.Entity
+		formerly := f.NodeOrNil(s.before.Get(heir.Entity))
+		if formerly == nil && vacated != s.old && heir.Kind == s.old.Kind && f.isRecreatedBySwap(s.old, heir, s.before, s.after) {
+			return heir.Entity
 		}
 		vacated = formerly
 	}
-	return f.swapped[entity]
+	return 0
+}
+
+// newParentsOf returns the directories that a commit has made, and into which it has moved a node under a name.
+func (f *Follower) newParentsOf(s *swap, name string) []int64 {
+	if f.newParents[s.revision] == nil {
+		t, err := reads.TransactionAt(f.db, s.revision)
+		f.Fail(err)
+		byName := make(map[string][]int64)
+		for _, fact := range t.Facts {
+			if fact.Attribute != catalog.AttributeParent || f.NodeOrNil(s.before.Get(fact.Entity)) == nil {
+				continue
+			}
+			moved := f.NodeOrNil(s.after.Get(fact.Entity))
+			if moved != nil && moved.Parent != 0 && f.NodeOrNil(s.before.Get(moved.Parent)) == nil {
+				byName[moved.Name] = append(byName[moved.Name], moved.Parent)
+			}
+		}
+		f.newParents[s.revision] = byName
+	}
+	return f.newParents[s.revision][name]
 }
 
 // isRecreatedBySwap reports whether made is the node old, removed and created again by a swap of names. A
