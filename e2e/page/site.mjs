@@ -49,14 +49,14 @@ try {
   await page.getByRole('cell', { name: '"$gte": "2026-05-01", "$lt"' }).waitFor();
 
   await page.goto(`${origin}/docs/python.html`);
-  await follow('the reference');
+  await follow('the API reference');
   const find = page.locator('[id="Database.find"]');
   await find.getByText('The largest number of matches').waitFor(); // Database inherits this call from a private class
   await find.scrollIntoViewIfNeeded();
   await shoot('python');
 
   await page.goto(`${origin}/docs/node.html`);
-  await follow('the reference');
+  await follow('the API reference');
   await page.getByRole('link', { name: 'Transaction', exact: true }).first().click();
   await page.getByText('Stores a file whose content the database already has').waitFor();
   await shoot('node');
