@@ -127,6 +127,9 @@ func explainReason(e *env, c *replay.Conflict) string {
 	case replay.ReasonUndo:
 		return "this file's undo of a merge stays, but the other side has merged this branch again or deleted it, so no merge offers the undone changes again; " +
 			"restore them from the history if you need them"
+	case replay.ReasonForgottenMerge:
+		return "one side's merge has changed it; the other side lacks that change, and has forgotten whether it merged the change and took it back; " +
+			"the change stays, so take it back again if it must go"
 	case replay.ReasonPartlyRemoved:
 		return "this file's change was left out in part: the directory stays, with only what the other side has changed in it; remove it again if it must go"
 	}

@@ -34,7 +34,7 @@ type Conflict struct {
 
 // LeftOut reports whether the source's side of the conflict is in the source only.
 func (c Conflict) LeftOut() bool {
-	return c.KeptAs == "" && !slices.Contains([]string{ReasonErased, ReasonSpared, ReasonExpired, ReasonUnproven, ReasonBackup, ReasonMaybeExcluded, ReasonUndo}, c.Reason)
+	return c.KeptAs == "" && !slices.Contains([]string{ReasonErased, ReasonSpared, ReasonExpired, ReasonUnproven, ReasonBackup, ReasonMaybeExcluded, ReasonUndo, ReasonForgottenMerge}, c.Reason)
 }
 
 // The reasons why a replay leaves something out, other than that both changed a node or a tag.
@@ -72,6 +72,9 @@ const (
 	// ReasonUndo: it is a branch of which the source has undone a merge, and which the target has merged again or deleted.
 	// The undo stays, but no later merge offers the undone changes.
 	ReasonUndo = "undo"
+	// ReasonForgottenMerge: it has a branch's work by one side's merge. The other side lacks that work, and has forgotten
+	// whether it merged the work and took it back.
+	ReasonForgottenMerge = "forgotten_merge"
 	// ReasonFollowsLeftOut: the source's change builds on its own merge or transaction, which was left out. The target has
 	// changed nothing there, so Kind says only how the two versions differ.
 	ReasonFollowsLeftOut = "follows_left_out"

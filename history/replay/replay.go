@@ -76,7 +76,7 @@ func CommitsWith(ctx context.Context, from, to *stardust.DB, common int64, unnam
 	steps := []func(context.Context) error{
 		r.findBase, r.findTagRecords, r.findTheirMerges, r.findImports, r.findTargetPurge, r.repeatPurges, r.findTargetEdits,
 		r.startFollowing, r.findBranches, r.findBackups, r.replayPolicies, r.replayAll, r.removeUnusedDirectories,
-		r.setWaitingTags, r.addClosingCommit, r.reportOlderBackups, r.reportCopiesOfPurged, r.finishConflicts,
+		r.setWaitingTags, r.addClosingCommit, r.reportOlderBackups, r.reportCopiesOfPurged, r.reportWorkInDoubt, r.finishConflicts,
 	}
 	for _, step := range steps {
 		if err := cmp.Or(step(ctx), r.Err); err != nil {

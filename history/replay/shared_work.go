@@ -27,6 +27,8 @@ type sharedMerges struct {
 	theirMerges map[string]theirMerge
 	// sharedWork has the target's nodes that have got shared work.
 	sharedWork map[int64]sharedNode
+	// oursInDoubt and theirsInDoubt are each side's result of branchesInDoubt before the replay.
+	oursInDoubt, theirsInDoubt map[string]bool
 }
 
 // theirMerge says that the target has merged a branch as of the revision head into a directory. first is the commit of its
@@ -41,7 +43,7 @@ type sharedNode struct {
 
 // findTheirMerges fills theirMerges. A branch whose deletion has left no value of its tag counts as merged whole.
 func (r *replayer) findTheirMerges(context.Context) error {
-	r.sharedMerges = sharedMerges{make(map[string]theirMerge), make(map[int64]sharedNode)}
+	r.sharedMerges = sharedMerges{make(map[string]theirMerge), make(map[int64]sharedNode), r.branchesInDoubt(r.from), r.branchesInDoubt(r.to)}
 	names := make(map[int64]string)
 	for name, tag := range r.commonTags {
 		names[tag.Branch] = name
@@ -57,7 +59,8 @@ func (r *replayer) findTheirMerges(context.Context) error {
 		r.Fail(err)
 		for _, merge := range r.mergesOf(&t).Merges {
 			name := names[merge.Source]
-			if merge.Revision > seen && merge.Source != 0 && name != "" {
+			_, isKnown := r.theirMerges[name] // a forgotten merge is told of only by a later one
+			if (merge.Revision > seen || merge.Revision > r.common && !isKnown) && merge.Source != 0 && name != "" {
 				r.theirMerges[name] = theirMerge{merge.Target, r.common, cmp.Or(r.theirMerges[name].first, merge.Revision)}
 			}
 		}
@@ -135,19 +138,46 @@ func (s *commitStep) rebaseChanges(m *sharedMerge) {
 			}
 		}
 	}
-	if !s.includesForgotten || s.keepsToEntities {
-		return
+}
+
+// branchesInDoubt returns the tag names of the common branches that a database may have merged in forgotten commits.
+func (r *replayer) branchesInDoubt(db *stardust.DB) map[string]bool {
+	hasForgotten, hasMerged := false, false
+	for t, err := range db.Transactions(r.common + 1) {
+		r.Fail(err)
+		hasForgotten = hasForgotten || t.Forgotten
+		hasMerged = hasMerged || hasForgotten && r.mergesOf(&t).Merges != nil // a forget leaves the mark of the last merge
 	}
-	// Forgotten commits that have taken shared work back leave no change, and cannot be told from a skip.
-	top := s.pathIfExists(s.after, m.directory)
-	for pair, err := range inside.Of(s.from).Compare(s.base, m.branch, s.after, top) {
-		s.Fail(err)
-		work, at := s.StateToCopy(s.base, pair.Before), "/"+pair.Path
-		isTakenBack := changes[at] == nil && s.hasWorkAt(m, at) && !work.IsLike(s.StateToCopy(s.after, pair.After))
-		if isTakenBack && work.IsLike(s.StateToCopy(s.theirs, s.theirNode(m, s.theirs, at))) {
-			s.addConflict(Conflict{Name: top + at, Reason: ReasonTransaction})
+	names, now := make(map[string]bool), r.tagsByName(db, db.Tree())
+	for name, tag := range r.commonTags {
+		isMovedOrGone := !tag.Time.Equal(now[name].Time) || r.pathIfExists(db.Tree(), tag.Branch) == ""
+		names[name] = hasMerged && isMovedOrGone && tag.Target != nil && r.pathIfExists(r.base, tag.Branch) != ""
+	}
+	return names
+}
+
+// reportWorkInDoubt reports the work of a common branch that is merged now, although a side that may have merged it too lacks it.
+// Forgotten commits do not tell whether that side has skipped the work, taken it back or only deleted the branch.
+func (r *replayer) reportWorkInDoubt(context.Context) error {
+	for _, name := range slices.Sorted(maps.Keys(r.commonTags)) {
+		if !r.oursInDoubt[name] && !r.theirsInDoubt[name] {
+			continue
+		}
+		tag, now := r.commonTags[name], r.to.Tree()
+		directory := cmp.Or(r.theirMerges[name].directory, tag.Target.Directory)
+		for pair, err := range inside.Of(r.baseDB).Compare(r.base, r.pathIfExists(r.base, directory), r.base, r.PathOf(r.base, tag.Branch)) {
+			has := func(in stardust.Tree, version *stardust.Record) bool {
+				node := r.NodeOrNil(in.Resolve(r.pathIfExists(in, directory) + "/" + pair.Path))
+				return r.StateToCopy(r.base, version).IsLike(r.StateToCopy(in, node))
+			}
+			isOfBranch := r.Succeeded(err) && (isWork(pair.After, &tag) || pair.After == nil && !isWork(pair.Before, &tag))
+			isLacking := r.oursInDoubt[name] && has(r.from.Tree(), pair.Before) || r.theirsInDoubt[name] && has(r.theirs, pair.Before)
+			if isOfBranch && isLacking && has(now, pair.After) && !has(now, pair.Before) {
+				r.addConflict(Conflict{Name: r.pathIfExists(now, directory) + "/" + pair.Path, Reason: ReasonForgottenMerge})
+			}
 		}
 	}
+	return r.Err
 }
 
 // hasWorkAt reports whether the branch has a node at a relative path that the merge's target lacked before the step, or had

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stardustdb/stardust/history/replay"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -16,6 +17,8 @@ func TestCorrectionsOfWorkThatBothHaveMergedStay(t *testing.T) {
 		base   = unbranched + "; fork s; put s/a 1; put s/n 1; rm s/b; patch s/e/c {my {k 1}}"
 		withB  = "d/a=1 d/b=0 d/e/c=0my:{k:1} d/n=1"
 		merged = "d/a=1 d/e/c=0my:{k:1} d/n=1"
+
+		laterMerge = "; put o/x 0; fork t o; put t/x 1; publish t o"
 	)
 	for correction, want := range map[string]string{
 		"put d/a 0; rm d/n":     "d/a=0 d/e/c=0my:{k:1}",
@@ -25,7 +28,7 @@ func TestCorrectionsOfWorkThatBothHaveMergedStay(t *testing.T) {
 	} {
 		for _, merge := range []string{"publish s", "publish s; discard s"} {
 			corrected := merge + "; " + correction
-			for _, sides := range [][2]string{{merge, corrected}, {corrected, merge}, {merge + "; put x 1; forget", corrected}, {merge, corrected + "; forget"}} {
+			for _, sides := range [][2]string{{merge, corrected}, {corrected, merge}, {merge + "; put x 1; forget", corrected}, {merge, corrected + "; forget"}, {merge, corrected + laterMerge + "; forget"}} {
 				db, report := replayed(t, base, sides[0], sides[1])
 				if published(db) != want || len(report.Conflicts) > 0 {
 					t.Errorf("%q: %s, want %s; %s", sides, published(db), want, summary(report.Conflicts))
@@ -43,12 +46,48 @@ func TestCorrectionsOfWorkThatBothHaveMergedStay(t *testing.T) {
 		{"put s/m 1; publish s", "publish s; rm d/n", "d/a=1 d/e/c=0my:{k:1} d/m=1", ""},
 		{"publish s; put d/a 2", "publish s; put d/a 0", "d/a~=2 d/a=0 d/e/c=0my:{k:1} d/n=1", "/d/a content /d/a~ /d/a"},
 		{"publish s; put d/n 2; forget", "publish s; rm d/n", "d/a=1 d/e/c=0my:{k:1} d/n~=2", "/d/n removed /d/n~"},
-		{"publish s; rm d/n; forget", "publish s", merged, "/d/n transaction"},
+		{"publish s; rm d/n; forget", "publish s", merged, "/d/n forgotten_merge"},
 		{"put s/b 0; publish s", "publish s", merged, "/s shared_branch /s /d"},
 	} {
 		db, report := replayed(t, base, c.ours, c.theirs)
 		if published(db) != c.want || summary(report.Conflicts) != c.conflicts {
 			t.Errorf("%s | %s: %s, want %s; %s", c.ours, c.theirs, published(db), c.want, summary(report.Conflicts))
+		}
+	}
+}
+
+// A merge lists the earlier ones only back to a transaction, so a forget can take the last trace of a deleted branch's merge.
+func TestACorrectionOfAMergeThatHasLeftNoTraceIsNamed(t *testing.T) {
+	t.Parallel()
+	need.SlowUnderWine(t)
+	const (
+		base   = unbranched + "; fork s; put s/a 1; put s/n 1; rm s/b; put d/later 1"
+		merge  = "publish s; discard s; "
+		hiding = "; batch read d/e/c, put v 1; fork t; put t/x 1; publish t; discard t; put y 1; forget"
+	)
+	for correction, want := range map[string]string{
+		"put d/a 0":  "/d/a forgotten_merge",
+		"rm d/n":     "/d/n forgotten_merge",
+		"put d/b 0":  "/d/b forgotten_merge",
+		"rm d/later": "",
+		"put z 1":    "",
+	} {
+		corrected, other := merge+correction, merge+"put w 1"
+		for _, sides := range [][2]string{{other, corrected + hiding}, {corrected + "; put y 1; forget", other + hiding}} {
+			ours, db, common := diverged(t, base)
+			must(must(ours.Snapshot()).Pin(t.Context())) // as the bookmark of a remote does
+			play(t, ours, sides[0])
+			play(t, db, sides[1])
+			report := must(replay.Commits(t.Context(), ours, db, common))
+			if summary(report.Conflicts) != want {
+				t.Errorf("%q: %s, want %s; %s", sides, summary(report.Conflicts), want, published(db))
+			}
+		}
+	}
+	for _, sides := range [][2]string{{"publish s", "rm s; put y 1; forget"}, {"put w 1", merge + "put z 1" + hiding}, {"publish s", "put z 1" + hiding}} {
+		_, report := replayed(t, base, sides[0], sides[1])
+		if strings.Contains(summary(report.Conflicts), "forgotten_merge") {
+			t.Errorf("%q: %s", sides, summary(report.Conflicts))
 		}
 	}
 }

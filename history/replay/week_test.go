@@ -117,8 +117,6 @@ type laptop struct {
 	hasForgotten   bool
 	// hasMergedMove says that a branch has moved a directory, which a merge repeats by making a new one.
 	hasMergedMove bool
-	// hasDeletedShared says that the laptop has deleted a branch that both have merged.
-	hasDeletedShared bool
 }
 
 func (l *laptop) word() string { return fmt.Sprintf("%06x", l.random.IntN(1<<24)) }
@@ -190,7 +188,6 @@ func (l *laptop) publish(branch string, before items) items {
 	l.do("publish " + branch)
 	if l.random.IntN(2) == 0 {
 		l.do("discard " + branch)
-		l.hasDeletedShared = true
 	}
 	after := itemsAt(l.db, "/d")
 	for id := range after {
@@ -298,9 +295,7 @@ func TestTwoLaptopsLoseNoValueAndMeetNoNeedlessConflict(t *testing.T) {
 			checkNothingIsLost(t, shared, report.Conflicts, common, mine, theirs)
 			want := merged(common, mine, theirs)
 			hasConflictingMerge := slices.ContainsFunc(sides[0].afterMerges, func(then items) bool { return merged(common, then, theirs) == nil })
-			// A later merge replaces the record of an earlier one, so a forget can take the last trace of a deleted branch's merge.
-			isMergeUnknown := slices.ContainsFunc(sides, func(l *laptop) bool { return l.hasDeletedShared && l.hasForgotten && len(l.afterMerges) > 0 })
-			if want != nil && !hasConflictingMerge && !isMergeUnknown && !sides[0].isUntraceable() && !sides[1].isUntraceable() {
+			if want != nil && !hasConflictingMerge && !sides[0].isUntraceable() && !sides[1].isUntraceable() {
 				_ = do(shared, "discard /shared") // a branch that stays fails the count below
 				got := itemsAt(shared, "/d")
 				if len(report.Conflicts) > 0 || !maps.Equal(got, want) || len(itemsAt(shared, "/")) != len(want)+1 {
