@@ -221,7 +221,11 @@ func (r *replayer) matchByPath(ctx context.Context, s *backups.Commit) error {
 // newer than a restored backup. That last commit's run is never finished, so readers would take the
 // latest state for the middle of an import.
 func (r *replayer) addClosingCommit(ctx context.Context) error {
-	last, err := r.lastTargetCommit()
+	now, err := r.to.Snapshot()
+	if err != nil {
+		return err
+	}
+	last, err := reads.TransactionAt(r.to, now.Revision())
 	if err != nil || last.Run() == nil || last.Run().Command != backups.CommandReplay {
 		return err
 	}

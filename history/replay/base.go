@@ -14,13 +14,10 @@ import (
 // findBase finds the tree of the last revision that source and target share. No other tree will do:
 // each difference from it would pass for a change of the source, and undo what the target did.
 func (r *replayer) findBase(ctx context.Context) error {
-	purged, err := r.from.LastPurge()
-	if err != nil {
-		return err
-	}
-	theirs, err := r.to.Snapshot()
-	if err != nil {
-		return err
+	purged, errOurs := r.from.LastPurge()
+	theirs, errTheirs := r.to.Snapshot()
+	if errOurs != nil || errTheirs != nil {
+		return cmp.Or(errOurs, errTheirs)
 	}
 	hasBase := r.from
 	base, err := hasBase.AsOf(r.common)

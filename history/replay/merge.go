@@ -144,12 +144,10 @@ func (s *commitStep) revisionOf(c *change) int64 {
 
 // reportSetAsideMerge reports a change for which a merge is set aside, unless conflict copies will tell of that.
 func (s *commitStep) reportSetAsideMerge(c *change, merge tree.MergeOf, branch string) {
-	if s.keepsCopies {
-		return
+	if !s.keepsCopies {
+		target := cmp.Or(s.pathIfExists(s.after, merge.Target), "/")
+		s.addConflict(Conflict{Name: s.pathInSource(c), Reason: ReasonMerge, KeptAs: branch, OtherAt: target})
 	}
-	target, err := pathOf(s.after, merge.Target)
-	s.Succeeded(err)
-	s.addConflict(Conflict{Name: s.pathInSource(c), Reason: ReasonMerge, KeptAs: branch, OtherAt: target})
 }
 
 // markAsMerge makes the step's commit say which merges it repeats, since it may be replayed or undone in turn. A Stepper

@@ -325,18 +325,6 @@ func (r *replayer) mapRevision(revision int64) error {
 	return err
 }
 
-// lastTargetCommit returns the target's latest commit, or the zero value if it has none.
-func (r *replayer) lastTargetCommit() (stardust.Transaction, error) {
-	now, err := r.to.Snapshot()
-	if err != nil {
-		return stardust.Transaction{}, err
-	}
-	for t, err := range r.to.Transactions(now.Revision()) {
-		return t, err
-	}
-	return stardust.Transaction{}, nil
-}
-
 // stepMessage returns the message that the step of a commit records. The message of an import belongs to the end of its
 // run instead, and a Stepper's caller gives the messages itself.
 func (r *replayer) stepMessage(t *stardust.Transaction) string {
