@@ -115,6 +115,8 @@ type laptop struct {
 	afterMerges    []items
 	renewed, moved map[string]bool
 	hasForgotten   bool
+	// remade has the directories that the shared branch has moved. Each laptop's merge has made a new one.
+	remade map[string]bool
 	// hasMergedMove says that a branch has moved a directory, which a merge repeats by making a new one.
 	hasMergedMove bool
 }
@@ -156,10 +158,10 @@ func (l *laptop) work(top string) {
 			"rm %[1]s; put %[1]s %[2]s; patch %[1]s %[3]s",
 		}[verb-7], at, content, labels))
 	case verb == 10:
-		l.moved[id], l.hasMergedMove = true, l.hasMergedMove || top != "/d" && !isFile
+		l.noteMove(id, top != "/d" && !isFile)
 		l.do("mv " + at + " " + path.Dir(at) + "/" + word)
 	case verb == 11 && !strings.HasPrefix(into+"/", at+"/"):
-		l.moved[id], l.hasMergedMove = true, l.hasMergedMove || top != "/d" && !isFile
+		l.noteMove(id, top != "/d" && !isFile)
 		l.do("mv " + at + " " + into + "/" + word)
 	case verb == 12 && l.random.IntN(2) == 0:
 		l.do("rm " + at)
@@ -175,6 +177,12 @@ func (l *laptop) work(top string) {
 	}
 }
 
+// noteMove records that an item gets another path.
+func (l *laptop) noteMove(id string, isDirectoryInBranch bool) {
+	l.moved[id], l.renewed[id] = true, l.renewed[id] || l.remade[id]
+	l.hasMergedMove = l.hasMergedMove || isDirectoryInBranch
+}
+
 // undo takes back the last commit, which may have removed some items.
 func (l *laptop) undo(removed items) {
 	l.do("undo")
@@ -185,12 +193,18 @@ func (l *laptop) undo(removed items) {
 
 // publish merges a branch that both laptops have, and may delete it. It returns the tree after that merge.
 func (l *laptop) publish(branch string, before items) items {
+	unmerged := must(l.db.Snapshot()).Tree()
 	l.do("publish " + branch)
 	if l.random.IntN(2) == 0 {
 		l.do("discard " + branch)
 	}
 	after := itemsAt(l.db, "/d")
-	for id := range after {
+	l.remade = make(map[string]bool)
+	for id, n := range after {
+		_, isOld := before[id]
+		if isOld && n.content == "" {
+			l.remade[id] = must(unmerged.Resolve("/d"+before.path(id))).Entity != must(l.db.Tree().Resolve("/d"+after.path(id))).Entity
+		}
 		l.moved[id] = before.path(id) != after.path(id)
 		l.renewed[id] = before[id] == item{} // each laptop's merge has made a node of its own
 	}
