@@ -167,7 +167,12 @@ func (w *world) judgeDiverged(p *process) {
 	}
 	for _, s := range o.states[p.length:] {
 		// The log has used the row number of one of the file's payloads for another.
-		taken := slices.ContainsFunc(db.payloads, func(p replica.Payload) bool { return p.Row <= s.at.Payload && !s.hasHad(p) })
+		isTaken := func(p replica.Payload) bool { return p.Row <= s.at.Payload && !s.hasHad(p) }
+		taken := slices.ContainsFunc(db.payloads, isTaken)
+		// A forget of that payload does not help if the log has also used more chunk numbers, since a position never goes back.
+		for f := db.forgot; f != nil && db.at.Chunk < s.at.Chunk; f = f.parent {
+			taken = taken || slices.ContainsFunc(f.payloads, isTaken)
+		}
 		eachHasMore := !s.keeps(db) && !db.includes(s)
 		if eachHasMore || taken || db.storedApartFrom(s) {
 			w.count("divergences", 1)

@@ -22,6 +22,7 @@ import (
 
 // The same random steps run on a mount and on a local disk. After each, the same fields of stat must have moved on both.
 func TestStatMovesExactlyWhereItDoesOnALocalDisk(t *testing.T) {
+	need.Ask(t, need.FUSE)
 	for seed := range need.Seeds(t, 4, 200) {
 		isRight := t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			m := &statModel{fixture: mounted(t, nil), local: t.TempDir(), random: rand.New(rand.NewPCG(seed, 0))}
