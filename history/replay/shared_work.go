@@ -59,7 +59,7 @@ func (r *replayer) findTheirMerges(context.Context) error {
 		r.Fail(err)
 		for _, merge := range r.mergesOf(&t).Merges {
 			name := names[merge.Source]
-			_, isKnown := r.theirMerges[name] // a forgotten merge is told of only by a later one
+			_, isKnown := r.theirMerges[name] // only the mark of a later merge lists a forgotten one
 			if (merge.Revision > seen || merge.Revision > r.common && !isKnown) && merge.Source != 0 && name != "" {
 				r.theirMerges[name] = theirMerge{merge.Target, r.common, cmp.Or(r.theirMerges[name].first, merge.Revision)}
 			}
