@@ -227,6 +227,34 @@ func TestAReplicaCatchesUpAcrossATrimIfItsRevisionIsKept(t *testing.T) {
 	mustEqual(t, live.DB, mustClone(t, s.store))
 }
 
+func TestATrimAfterAKilledPushMakesNobodyDiverged(t *testing.T) {
+	s := newService(t, newStore())
+	before := s.objects()
+	put(t, s.db, "picture", []byte("the last that is pushed"))
+	forget(t, s.db, 1)
+	mustPush(t, s.db, s.store)
+	other := mustClone(t, s.store)
+	fill(t, other)
+	killPush(t, other, s.store)
+	for range 2 {
+		_, err := GC(t.Context(), s.store, &s.gc)
+		must(t, err)
+	}
+	put(t, s.db, "picture", []byte("later"))
+	report := mustPull(t, s.db, s.store)
+	if !report.Unpushed {
+		t.Errorf("pull: %+v", report)
+	}
+	mustPush(t, s.db, s.store)
+	s.mustBeRestorable()
+
+	s.run(4)
+	after := s.objects()
+	if after > before {
+		t.Errorf("the trim has not caught up: %d objects became %d", before, after)
+	}
+}
+
 func TestNoReplayRepeatsACommitWhoseBatchIsTrimmed(t *testing.T) {
 	s := newService(t, newStore())
 	other := mustClone(t, s.store)

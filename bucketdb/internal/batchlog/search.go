@@ -25,3 +25,14 @@ func Search(ctx context.Context, get func(context.Context, int64) (*Batch, error
 	}
 	return found, nil
 }
+
+// BeforeUnfinishedPush returns the batch after which the log, up to batch last, has gained only chunks, as it does
+// from a push that is running or was killed. It returns nil if batch last does not end with such chunks.
+func BeforeUnfinishedPush(ctx context.Context, get func(context.Context, int64) (*Batch, error), last *Batch) (*Batch, error) {
+	end := last.After.WithoutChunks()
+	finished, err := Search(ctx, get, last, func(l *Batch) (bool, error) { return l.After.IsAtLeast(end), nil })
+	if err != nil || finished.After.Chunk >= last.After.Chunk {
+		return nil, err
+	}
+	return finished, nil
+}

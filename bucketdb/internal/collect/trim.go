@@ -41,6 +41,10 @@ func (c *gcAttempt) planTrim(ctx context.Context) (err error) {
 	if c.lastTombstoned() < t.stored.After {
 		return nil
 	}
+	firstKept, err := c.firstKeptTombstone(ctx)
+	if err != nil {
+		return err
+	}
 	for meta, err := range c.bucket.Store.List(ctx, &objectstore.ListOptions{Prefix: batchlog.Prefix, Offset: string(batchlog.Path(t.stored.After))}) {
 		if err != nil {
 			return err
@@ -51,8 +55,7 @@ func (c *gcAttempt) planTrim(ctx context.Context) (err error) {
 		}
 		old := c.KeepTombstones < 0 || !meta.LastModified.IsZero() && now.Sub(meta.LastModified) >= c.KeepTombstones
 		extends := n == t.upTo+1 && meta.Size == bucketformat.TombstoneSize && old
-		// The base's own tombstone is kept, since it marks the base as trusted.
-		if n >= c.trustedBase.Number || n > t.upTo && !extends {
+		if n >= firstKept || n > t.upTo && !extends {
 			break
 		}
 		t.upTo = max(t.upTo, n)
@@ -61,6 +64,24 @@ func (c *gcAttempt) planTrim(ctx context.Context) (err error) {
 		c.plan.LogBytes += meta.Size
 	}
 	return nil
+}
+
+// firstKeptTombstone returns the number before which the trim must end. The base's own tombstone is kept, since it
+// marks the base as trusted. If the base lies within a push, the tombstone before that push is kept too: it alone
+// shows which chunks another replica may abandon, and without it that replica would seem to have diverged.
+func (c *gcAttempt) firstKeptTombstone(ctx context.Context) (int64, error) {
+	if c.trustedBase.Number <= c.trim.upTo+1 {
+		return c.trustedBase.Number, nil
+	}
+	base, err := c.bucket.Log.GetRequired(ctx, c.trustedBase.Number)
+	if err != nil {
+		return 0, err
+	}
+	finished, err := batchlog.BeforeUnfinishedPush(ctx, c.bucket.Log.GetRequired, base)
+	if err != nil || finished == nil || finished.Number <= c.trim.upTo {
+		return base.Number, err
+	}
+	return finished.Number, nil
 }
 
 // announceTrim creates the trim object, if tombstones are to be deleted. That must happen before this GC commits a

@@ -189,8 +189,8 @@ func (c *comparison) isAheadOfUnfinishedPush(ctx context.Context, r *Relation) (
 		return false, nil
 	}
 	if end != (replica.Position{}) {
-		finished, err := c.firstBatch(ctx, func(at replica.Position) bool { return at.IsAtLeast(end) })
-		if err != nil || finished.After.Chunk >= c.head.After.Chunk {
+		finished, err := batchlog.BeforeUnfinishedPush(ctx, c.log.Get, c.head)
+		if err != nil || finished == nil {
 			return false, err
 		}
 		bookmarked, err := c.bookmarkedBatch(ctx)
