@@ -255,6 +255,23 @@ func TestATrimAfterAKilledPushMakesNobodyDiverged(t *testing.T) {
 	}
 }
 
+func TestADamagedTombstoneDoesNotStopATrimmingGC(t *testing.T) {
+	s := newService(t, newStore())
+	s.gc.KeepTombstones = 0
+	s.run(2)
+	trim, err := s.log().ReadTrim(t.Context())
+	must(t, err)
+	for _, n := range []int64{trim.After, trim.UpTo + 1, trim.UpTo + 2, trim.UpTo + 3, trim.UpTo + 4, trim.UpTo + 5} {
+		_, err := s.store.Put(t.Context(), batchlog.Path(n), objectstore.Bytes(make([]byte, bucketformat.TombstoneSize)), nil)
+		must(t, err)
+	}
+	report, err := GC(t.Context(), s.store, &GCOptions{Grace: -1, KeepTombstones: -1})
+	if err != nil || report.Tombstones < 5 {
+		t.Fatalf("%+v, %v", report, err)
+	}
+	mustEqual(t, s.db, mustClone(t, s.store))
+}
+
 func TestNoReplayRepeatsACommitWhoseBatchIsTrimmed(t *testing.T) {
 	s := newService(t, newStore())
 	other := mustClone(t, s.store)

@@ -26,8 +26,8 @@ func Search(ctx context.Context, get func(context.Context, int64) (*Batch, error
 	return found, nil
 }
 
-// BeforeUnfinishedPush returns the batch after which the log, up to batch last, has gained only chunks, as it does
-// from a push that is running or was killed. It returns nil if batch last does not end with such chunks.
+// BeforeUnfinishedPush returns the batch that precedes an unfinished push, or nil if no push is unfinished at batch
+// last. A push is unfinished if it has added only chunks, because it is still running or was killed.
 func BeforeUnfinishedPush(ctx context.Context, get func(context.Context, int64) (*Batch, error), last *Batch) (*Batch, error) {
 	end := last.After.WithoutChunks()
 	finished, err := Search(ctx, get, last, func(l *Batch) (bool, error) { return l.After.IsAtLeast(end), nil })

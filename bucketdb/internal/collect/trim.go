@@ -10,6 +10,7 @@ import (
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucketformat"
+	"github.com/stardustdb/stardust/bucketdb/internal/damage"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -67,8 +68,8 @@ func (c *gcAttempt) planTrim(ctx context.Context) (err error) {
 }
 
 // firstKeptTombstone returns the number before which the trim must end. The base's own tombstone is kept, since it
-// marks the base as trusted. If the base lies within a push, the tombstone before that push is kept too: it alone
-// shows which chunks another replica may abandon, and without it that replica would seem to have diverged.
+// marks the base as trusted. If the base lies within an unfinished push, the tombstone before that push is kept too.
+// It shows where that push's chunks begin. Without it, a replica that lacks only those chunks would seem to have diverged.
 func (c *gcAttempt) firstKeptTombstone(ctx context.Context) (int64, error) {
 	if c.trustedBase.Number <= c.trim.upTo+1 {
 		return c.trustedBase.Number, nil
@@ -78,6 +79,9 @@ func (c *gcAttempt) firstKeptTombstone(ctx context.Context) (int64, error) {
 		return 0, err
 	}
 	finished, err := batchlog.BeforeUnfinishedPush(ctx, c.bucket.Log.GetRequired, base)
+	if errors.Is(err, damage.Err) {
+		return base.Number, nil // no clone needs an old tombstone, so its damage must not stop the GC
+	}
 	if err != nil || finished == nil || finished.Number <= c.trim.upTo {
 		return base.Number, err
 	}
