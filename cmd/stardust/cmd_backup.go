@@ -33,9 +33,6 @@ appears only when complete. To back up a directory, use stardust import.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
 			err := e.Read(ctx, args[0], nil, func(s *open.Session) error {
-				if !s.DB.Encrypted() {
-					e.WarnOfPlainCopy(args[1])
-				}
 				b := e.NewBar("backup", 0)
 				var last stardust.BackupProgress
 				err := s.DB.Backup(ctx, args[1], &stardust.BackupOptions{

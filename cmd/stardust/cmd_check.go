@@ -110,6 +110,10 @@ func (c *checkFlags) checkBucket(ctx context.Context, e *env, at open.Remote, ot
 
 func (c *checkFlags) checkFile(ctx context.Context, e *env, file, other string) error {
 	e.AcceptMissingContent = true
+	if other != "" { // the key may be for either, and a repair takes only content whose digest the file has
+		e.Keys.AllowPlain(file)
+		e.Keys.AllowPlain(other)
+	}
 	damaged := false
 	next := "stardust check --repair " + ui.ShellWord(file)
 	err := e.Read(ctx, file, nil, func(s *open.Session) error {
@@ -339,7 +343,7 @@ func refetchDamagedChunks(ctx context.Context, e *env, file, bucket string) (who
 		}
 	}
 	options := e.Options(false)
-	if err := e.GiveKeys(ctx, options); err != nil {
+	if err := e.GiveKeys(ctx, file, options); err != nil {
 		return false, err
 	}
 	db, err := e.OpenFile(file, options)

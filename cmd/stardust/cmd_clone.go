@@ -15,7 +15,7 @@ import (
 
 func newCloneCommand(e *env) *cobra.Command {
 	var at revisionFlag
-	var asJSON, lazy, plain, salvage bool
+	var asJSON, lazy, salvage bool
 	var keep keepFlag
 	cmd := &cobra.Command{
 		Use:   "clone FROM FILE",
@@ -32,7 +32,8 @@ the kept content to about that size. stardust pull --keep all fetches the rest.
 
 A clone of an encrypted file or bucket is encrypted with the same keys. --encrypt
 gives the clone its own keys: use it to encrypt a plain database or to rekey an
-encrypted one.
+encrypted one. Name the new key with --new-passphrase-file or --recipient, or type it
+at the terminal. If FROM is not encrypted, the usual passphrase or identity will do too.
 
 --salvage takes what is left of a damaged bucket, and lists what is lost. The exit code
 is then 1. FILE is then a new database, which cannot push to that bucket or pull from it.`,
@@ -48,15 +49,12 @@ is then 1. FILE is then a new database, which cannot push to that bucket or pull
 			if err != nil {
 				return err
 			}
-			options := bucketdb.PullOptions{Problem: e.Problem, Keep: keep.Keep, Plain: plain}
+			options := bucketdb.PullOptions{Problem: e.Problem, Keep: keep.Keep, Plain: e.Keys.Plain}
 			if lazy && options.Keep == 0 {
 				options.Keep = bucketdb.KeepRead
 			}
 			if from.File != "" && options.Keep != 0 {
 				return ui.Usagef("--lazy and --keep are for a bucket; %s is a file", ui.Quote(args[0]))
-			}
-			if options.Encryption, err = e.NewEncryption(ctx); err != nil {
-				return err
 			}
 			if salvage {
 				return ui.Stopped(ctx, open.OnFullDisk(args[1], salvageClone(ctx, e, from, args[1], asJSON, &options)), "run the same command again to continue")
@@ -76,7 +74,7 @@ is then 1. FILE is then a new database, which cannot push to that bucket or pull
 	cmd.Flags().BoolVar(&lazy, "lazy", false, "leave the content in the bucket until it is read")
 	keep.addFlag(cmd)
 	e.Keys.AddNewFlags(cmd.Flags())
-	cmd.Flags().BoolVar(&plain, "plain", false, "do not encrypt the clone of an encrypted database")
+	cmd.Flags().BoolVar(&e.Keys.Plain, "plain", false, "do not encrypt the clone of an encrypted database")
 	cmd.MarkFlagsMutuallyExclusive("plain", "encrypt")
 	cmd.Flags().BoolVar(&salvage, "salvage", false, "take what is left of a damaged bucket")
 	for _, other := range []string{"at", "lazy", "keep"} {
@@ -87,13 +85,10 @@ is then 1. FILE is then a new database, which cannot push to that bucket or pull
 }
 
 func runClone(ctx context.Context, e *env, from open.Remote, file string, asJSON bool, options *bucketdb.PullOptions) error {
-	likeSource := options.Encryption == nil && !options.Plain
 	if from.File != "" {
-		return from.InFile(ctx, &e.Opener, false, func(other *stardust.DB) error {
-			if likeSource && !other.Encrypted() {
-				if err := e.CheckPlainCopy(file, "add --encrypt"); err != nil {
-					return err
-				}
+		return from.InFile(ctx, &e.Opener, nil, false, func(other *stardust.DB) (err error) {
+			if options.Encryption, err = e.NewEncryption(ctx, other.Encrypted()); err != nil {
+				return err
 			}
 			return runReplication(e, "clone", "Cloned", from, asJSON, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
 				options.Progress = progress
@@ -102,7 +97,7 @@ func runClone(ctx context.Context, e *env, from open.Remote, file string, asJSON
 		})
 	}
 	return from.InBucket(ctx, &e.Opener, nil, func(store objectstore.Store) error {
-		if err := checkPlainClone(ctx, e, store, file, options); err != nil {
+		if err := chooseCloneKeys(ctx, e, store, options); err != nil {
 			return err
 		}
 		return runReplication(e, "clone", "Cloned", from, asJSON, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
@@ -112,13 +107,11 @@ func runClone(ctx context.Context, e *env, from open.Remote, file string, asJSON
 	})
 }
 
-// checkPlainClone warns or refuses if a key was given for a clone that will not be encrypted.
-func checkPlainClone(ctx context.Context, e *env, store objectstore.Store, file string, options *bucketdb.PullOptions) error {
+// chooseCloneKeys puts the keys for the clone of an unlocked store into the options.
+func chooseCloneKeys(ctx context.Context, e *env, store objectstore.Store, options *bucketdb.PullOptions) (err error) {
 	_, encrypted := store.(*bucketdb.EncryptedStore)
-	if options.Encryption == nil && !options.Plain && !encrypted && e.Keys.Given() && open.CheckDatabase(ctx, store) == nil {
-		return e.CheckPlainCopy(file, "add --encrypt")
-	}
-	return nil
+	options.Encryption, err = e.NewEncryption(ctx, encrypted)
+	return err
 }
 
 // salvageClone runs clone --salvage.
@@ -130,7 +123,7 @@ func salvageClone(ctx context.Context, e *env, from open.Remote, file string, as
 		return err
 	}
 	return from.InBucket(ctx, &e.Opener, nil, func(store objectstore.Store) error {
-		if err := checkPlainClone(ctx, e, store, file, options); err != nil {
+		if err := chooseCloneKeys(ctx, e, store, options); err != nil {
 			return err
 		}
 		b := e.NewBar("clone", 0)

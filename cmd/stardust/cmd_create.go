@@ -14,7 +14,6 @@ import (
 
 func newCreateCommand(e *env) *cobra.Command {
 	var compression string
-	var plain bool
 	cmd := &cobra.Command{
 		Use:   "create FILE",
 		Short: "Create an empty database",
@@ -34,7 +33,7 @@ without a key.`,
 				return err
 			}
 			if e.UsesBucket(args[0]) {
-				return createBucket(cmd.Context(), e, args[0], compression, plain)
+				return createBucket(cmd.Context(), e, args[0], compression)
 			}
 			if _, err := os.Lstat(args[0]); err == nil {
 				return ui.About(ui.Quote(args[0]), fs.ErrExist)
@@ -45,21 +44,21 @@ without a key.`,
 		ValidArgsFunction: complete(e, completeNothing),
 	}
 	e.Keys.AddNewFlags(cmd.Flags())
-	cmd.Flags().BoolVar(&plain, "plain", false, "for a bucket: accept a plain database there, although this machine knew the URL as encrypted")
+	cmd.Flags().BoolVar(&e.Keys.Plain, "plain", false, "for a bucket: accept a plain database there, although this machine knew the URL as encrypted")
 	cmd.MarkFlagsMutuallyExclusive("plain", "encrypt")
 	cmd.Flags().StringVar(&compression, "compression", string(stardust.CompressionZstd), "how content is stored: zstd, or none")
 	_ = cmd.RegisterFlagCompletionFunc("compression", cobra.FixedCompletions(compressionNames(), cobra.ShellCompDirectiveNoFileComp)) // fails only for an unknown flag
 	return cmd
 }
 
-func createBucket(ctx context.Context, e *env, url, compression string, plain bool) error {
+func createBucket(ctx context.Context, e *env, url, compression string) error {
 	if compression != string(stardust.CompressionZstd) {
 		return ui.Usagef("--compression is for a file; a bucket compresses whatever shrinks")
 	}
-	if err := e.CreateBucket(ctx, url, plain); err != nil {
+	if err := e.CreateBucket(ctx, url); err != nil {
 		return err
 	}
-	if plain {
+	if e.Keys.Plain {
 		e.Notice("the database %s is plain, and this machine writes to it", open.Redacted(url))
 		return nil
 	}

@@ -111,6 +111,7 @@ func (f *fsckCommand) check(ctx context.Context, e *env, at open.Remote) error {
 	if file == "" {
 		return f.run(ctx, e, at, nil)
 	}
+	e.Keys.AllowPlain(file)
 	return e.ReadBeside(ctx, file, func(db *stardust.DB) error { return f.run(ctx, e, at, db) })
 }
 

@@ -44,8 +44,14 @@ func runHeal(ctx context.Context, e *env, file, from string) error {
 		return err
 	}
 	e.AcceptMissingContent = true
+	if !info.IsDir() {
+		e.Keys.AllowPlain(file)
+	}
 	return e.WriteAlone(ctx, file, false, func(s *open.Session) error {
 		if !info.IsDir() {
+			if s.DB.Encrypted() {
+				e.Keys.AllowPlain(from)
+			}
 			return e.ReadBeside(ctx, from, func(other *stardust.DB) error {
 				return heal(ctx, e, s.DB, from, stardust.HealOptions{Database: other})
 			})

@@ -123,13 +123,12 @@ func newKeyListCommand(e *env) *cobra.Command {
 func newKeyRemoveCommand(e *env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "remove FILE|URL NUMBER",
-		Short: "Remove a key, unless it is the last one",
+		Short: "Remove a key, other than the one that you give",
 		Long: `Remove a key by its number, as shown by stardust key list. The last remaining key
 cannot be removed. The file's next push removes the key from its bucket too.
 
-Open the database with a key that will stay, so that you know that key works. If you
-type the passphrase that is to be removed, the command refuses. If that passphrase
-comes from a file or a variable, the command removes it and warns.`,
+The key with which you open the database cannot be removed. Open it with a key that
+stays, which proves that this key works.`,
 		Example: `  stardust key remove photos.stardust 2`,
 		Args:    requireArguments(2, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -142,14 +141,11 @@ comes from a file or a variable, the command removes it and warns.`,
 				if keys == nil {
 					return notEncryptedError(args[0])
 				}
-				if number == inUse() && e.Keys.Asked != "" {
-					return fmt.Errorf("key %d is the passphrase that you typed; type one that stays, so that you are not locked out", number)
+				// RemoveKey refuses the last key itself, with a better message.
+				if all, _ := keys.Keys(); number == inUse() && len(all) != 1 {
+					return fmt.Errorf("key %d is the one that you gave; give only a key that stays, so that you are not locked out", number)
 				}
-				err := keys.RemoveKey(number)
-				if err == nil && number == inUse() { // even with --quiet
-					fmt.Fprintf(e.Err, "key %d was the one that you gave, and does not open the database any more; try another one now\n", number)
-				}
-				return err
+				return keys.RemoveKey(number)
 			})
 		},
 		ValidArgsFunction: complete(e, completeFile, completeNothing),

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -40,7 +39,7 @@ error says where they diverged; see stardust pull --replay.
 
 An encrypted database stays encrypted in the bucket, with the same keys, unless
 --plain is given. With --encrypt, a new bucket is encrypted with its own keys,
-whether or not FILE is encrypted.
+whether or not FILE is encrypted; see stardust clone for how to name them.
 
 With --follow it pushes each new commit. When it is told to stop, it pushes once
 more. If that does not succeed within --stop-timeout, the exit code is 1.`,
@@ -67,7 +66,7 @@ more. If that does not succeed within --stop-timeout, the exit code is 1.`,
 	cmd.Flags().Var(&at, "at", "stop at this revision, tag or time, omitting content that only later commits reference")
 	cmd.MarkFlagsMutuallyExclusive("at", "follow")
 	e.Keys.AddNewFlags(cmd.Flags())
-	cmd.Flags().BoolVar(&p.plain, "plain", false, "do not encrypt the copy of an encrypted database")
+	cmd.Flags().BoolVar(&e.Keys.Plain, "plain", false, "do not encrypt the copy of an encrypted database")
 	cmd.MarkFlagsMutuallyExclusive("plain", "encrypt")
 	addJSONFlag(cmd, &p.json)
 	return cmd
@@ -114,7 +113,6 @@ type pushCommand struct {
 	env   *env
 	at    int64 // zero means the latest
 	json  bool
-	plain bool
 	// toOrigin says that nobody named the remote, so the remote must have the database already.
 	toOrigin bool
 	// remoteName is the name under which the file records the remote.
@@ -140,6 +138,7 @@ func (p *pushCommand) runPush(to open.Remote, push func(progress func(bucketdb.P
 // open calls fn with the file and the remote that the arguments name.
 func (p *pushCommand) open(ctx context.Context, args []string, fn func(*stardust.DB, open.Remote) error) error {
 	p.toOrigin = len(args) < 2
+	p.env.Keys.AllowPlain(args[0])
 	return p.env.ReadBeside(ctx, args[0], func(db *stardust.DB) error {
 		to, err := chooseRemote(ctx, db, args)
 		if err != nil {
@@ -166,7 +165,7 @@ func (p *pushCommand) pushOnce(ctx context.Context, args []string, at *revisionF
 		}
 		return p.withTargetStore(ctx, db, to, func(store objectstore.Store) error {
 			return p.runPush(to, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
-				return bucketdb.Push(ctx, db, store, &bucketdb.PushOptions{At: p.at, Place: p.remoteName, Plain: p.plain, Progress: progress, Now: p.env.Now, Problem: p.env.Problem})
+				return bucketdb.Push(ctx, db, store, &bucketdb.PushOptions{At: p.at, Place: p.remoteName, Plain: p.env.Keys.Plain, Progress: progress, Now: p.env.Now, Problem: p.env.Problem})
 			})
 		})
 	})
@@ -178,12 +177,12 @@ func (p *pushCommand) withTargetStore(ctx context.Context, db *stardust.DB, to o
 		if p.toOrigin && !p.env.NoCreate && errors.Is(open.CheckDatabase(ctx, store), bucketdb.ErrNoDatabase) {
 			return errors.New("the file came from here or was pushed here, but the database is gone; name the URL to start a new one")
 		}
-		if err := checkNewBucket(ctx, p.env, to, store, p.plain || db.Encrypted(), "add --encrypt, or --plain"); err != nil {
+		if err := checkNewBucket(ctx, p.env, to, store, db.Encrypted(), "add --encrypt, or --plain"); err != nil {
 			return err
 		}
 		store, err := p.env.UnlockNew(ctx, store, db)
 		if err == nil {
-			store, err = p.env.GuardPush(ctx, to, store, db, p.plain)
+			store, err = p.env.GuardPush(ctx, to, store, db, p.env.Keys.Plain)
 		}
 		if err != nil {
 			return err
@@ -195,12 +194,15 @@ func (p *pushCommand) withTargetStore(ctx context.Context, db *stardust.DB, to o
 // checkNewBucket refuses to create a database in a store if --no-create forbids that, or if a given key would go
 // unused. decided says that the encryption is settled without that key. advice goes into the error about the key.
 func checkNewBucket(ctx context.Context, e *env, to open.Remote, store objectstore.Store, decided bool, advice string) error {
-	unusedKey := e.Keys.Given() && !e.Keys.Encrypt && !decided
+	unusedKey := e.Keys.Given() && !decided
 	if !e.NoCreate && !unusedKey || !errors.Is(open.CheckDatabase(ctx, store), bucketdb.ErrNoDatabase) {
 		return nil
 	}
 	name := open.Redacted(to.Text)
-	return cmp.Or(e.MayCreate(name), e.RefusePlain(name, advice))
+	if err := e.MayCreate(name); err != nil || decided {
+		return err
+	}
+	return e.RefusePlain(name, advice)
 }
 
 // pushToFile pushes to another database file. It creates a missing file as a clone.
@@ -209,22 +211,20 @@ func (p *pushCommand) pushToFile(ctx context.Context, file string, db *stardust.
 		if err := p.env.MayCreate(to.Text); err != nil {
 			return err
 		}
-		if !db.Encrypted() && !p.plain {
-			if err := p.env.CheckPlainCopy(to.Text, ""); err != nil {
-				return err
-			}
+		if err := p.env.RefuseUnencrypted(ui.Quote(file)); err != nil && !db.Encrypted() {
+			return err
 		}
 		return p.runPush(to, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
 			origin, err := open.Remote{Text: file, File: file}.Absolute()
 			if err != nil {
 				return new(bucketdb.Report), err
 			}
-			return bucketdb.CloneFile(ctx, db, to.File, &bucketdb.PullOptions{At: p.at, Plain: p.plain, URL: origin, Progress: progress})
+			return bucketdb.CloneFile(ctx, db, to.File, &bucketdb.PullOptions{At: p.at, Plain: p.env.Keys.Plain, URL: origin, Progress: progress})
 		})
 	}
-	return to.InFile(ctx, &p.env.Opener, true, func(other *stardust.DB) error {
+	return to.InFile(ctx, &p.env.Opener, db, true, func(other *stardust.DB) error {
 		return p.runPush(to, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
-			return bucketdb.Copy(ctx, db, other, &bucketdb.PullOptions{At: p.at, Plain: p.plain, Progress: progress})
+			return bucketdb.Copy(ctx, db, other, &bucketdb.PullOptions{At: p.at, Plain: p.env.Keys.Plain, Progress: progress})
 		})
 	})
 }
@@ -253,7 +253,7 @@ func (p *pushCommand) follow(ctx context.Context, args []string, pace *followFla
 				return err
 			}
 			defer end()
-			options.Place, options.Plain = p.remoteName, p.plain
+			options.Place, options.Plain = p.remoteName, p.env.Keys.Plain
 			watch := options.Status
 			options.Status = func(s bucketdb.Status) {
 				watch(s)

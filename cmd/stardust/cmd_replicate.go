@@ -19,6 +19,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/base/clock"
+	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -185,7 +186,8 @@ func (r *replicateCommand) options(ctx context.Context) (_ *bucketdb.ReplicateOp
 	if r.live {
 		options.Open.Logger = e.ServiceLogger() // the holder warns of old workers, long turns and wipes that stay local
 	}
-	if err := e.GiveKeys(ctx, options.Open); err != nil {
+	e.Keys.AllowPlain(r.file)
+	if err := e.GiveKeys(ctx, r.file, options.Open); err != nil {
 		return nil, nil, err
 	}
 	remoteName, err := r.to.Absolute()
@@ -285,11 +287,6 @@ func (r *replicateCommand) unlock(ctx context.Context, store objectstore.Store, 
 	if err != nil {
 		return nil, err
 	}
-	if db == nil {
-		if err := checkPlainClone(ctx, e, store, r.file, &bucketdb.PullOptions{}); err != nil {
-			return nil, err
-		}
-	}
 	return e.GuardPush(ctx, r.to, store, db, false)
 }
 
@@ -305,7 +302,7 @@ func (r *replicateCommand) explain(err error) error {
 		return fmt.Errorf("%s is encrypted, and the database in %s is not", ui.Quote(r.file), r.name())
 	}
 	_, own := errors.AsType[*stardust.Error](err)
-	if own {
+	if own && !status.HasCode(err, stardust.CodeNotEncrypted) {
 		return ui.About(ui.Quote(r.file), open.Failure(r.file, err))
 	}
 	return open.AboutStore(r.to.Text, err)

@@ -12,6 +12,8 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/storage/container"
+	"github.com/stardustdb/stardust/internal/storage/seal"
 )
 
 // salvageOutcome is a salvage's report as --json prints it.
@@ -49,7 +51,7 @@ verified in the damaged FILE, page by page and chunk by chunk. FILE is not modif
 Any losses are listed, and the exit code is then 1. A file whose latest content is lost
 gets its last whole version. Orphaned items go to lost+found.
 
---encrypt gives NEW its own keys.`,
+--encrypt gives NEW its own keys, as for stardust clone.`,
 		Example: `  stardust salvage photos.stardust rescued.stardust`,
 		Args:    requireArguments(2, 2),
 		GroupID: groupCare,
@@ -68,10 +70,6 @@ func runSalvage(ctx context.Context, e *env, from, to string, asJSON bool) error
 	if err != nil {
 		return err
 	}
-	// Only now is it known whether the damaged file was encrypted.
-	if e.Keys.Given() && e.OpensWithoutKey(to) {
-		e.WarnOfPlainCopy(to)
-	}
 	return reportSalvage(e, report, to, asJSON)
 }
 
@@ -85,7 +83,14 @@ func salvageTo(ctx context.Context, e *env, from, to string) (*stardust.SalvageR
 	if err != nil {
 		return nil, err
 	}
-	newKeys, err := e.NewEncryption(ctx)
+	damaged, err := container.OpenDamagedFileReadOnly(from, nil) // the salvage reports any other failure
+	encrypted := errors.Is(err, seal.ErrNoKey)
+	if err == nil {
+		if err := errors.Join(e.RefuseUnencrypted(ui.Quote(from)), damaged.Close()); err != nil {
+			return nil, err
+		}
+	}
+	newKeys, err := e.NewEncryption(ctx, encrypted)
 	if err != nil {
 		return nil, err
 	}

@@ -10,8 +10,11 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"unicode/utf8"
 
 	"filippo.io/age"
+
+	"github.com/stardustdb/stardust/internal/base/status"
 )
 
 // SlotSize is the size of a slot in bytes, and MaxSlots how many a file can have.
@@ -122,6 +125,21 @@ func (s *Slot) cost() Cost {
 	}
 }
 
+// CheckNewPassphrase returns StatusInvalidArgument for a passphrase that is empty, or that is text with white space
+// at either end. Editors add such white space unseen, and the words alone would not open the database.
+func CheckNewPassphrase(passphrase string) error {
+	switch {
+	case passphrase == "":
+		return &status.Error{Status: status.InvalidArgument, Message: "the passphrase is empty"}
+	case utf8.ValidString(passphrase) && strings.TrimSpace(passphrase) != passphrase:
+		return &status.Error{
+			Status:  status.InvalidArgument,
+			Message: "the new passphrase begins or ends with white space, so its words alone would not open the database; remove that space or line break",
+		}
+	}
+	return nil
+}
+
 // NewPassphraseSlot returns a slot that a passphrase opens. The label, of which
 // LongestLabel bytes are kept, tells people which one it is.
 func NewPassphraseSlot(key Key, passphrase, label string, cost Cost) (Slot, error) {
@@ -130,8 +148,8 @@ func NewPassphraseSlot(key Key, passphrase, label string, cost Cost) (Slot, erro
 
 // NewCachedSlot is NewPassphraseSlot, and tells a cache what it has derived.
 func NewCachedSlot(key Key, passphrase, label string, cost Cost, cache *Cache) (Slot, error) {
-	if passphrase == "" {
-		return Slot{}, errors.New("the passphrase is empty")
+	if err := CheckNewPassphrase(passphrase); err != nil {
+		return Slot{}, err
 	}
 	if err := cost.check(); err != nil {
 		return Slot{}, err

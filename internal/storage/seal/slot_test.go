@@ -175,3 +175,20 @@ func TestErrorsDoNotRepeatSecrets(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyANewPassphraseMustLackWhiteSpaceAtItsEnds(t *testing.T) {
+	key := NewKey()
+	for text, isRefused := range map[string]bool{"two words": false, "words ": true, "\twords": true, "words\n": true, "words\u00a0": true, "\xff\n": false} {
+		if _, err := NewPassphraseSlot(key, text, "", cheap()); (err != nil) != isRefused {
+			t.Errorf("%q: %v", text, err)
+		}
+	}
+	stored, err := NewPassphraseSlot(key, "words", "", cheap())
+	if err != nil {
+		t.Fatal(err)
+	}
+	stored.fill(key, (*Cache)(nil).key("words ", &stored), "")
+	if opened, err := passphrase("words ").Open([]Slot{stored}); err != nil || opened != key {
+		t.Errorf("a stored key with a space does not open: %v", err)
+	}
+}

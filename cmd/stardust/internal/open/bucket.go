@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/stardustdb/stardust"
@@ -67,13 +66,7 @@ func (o *Opener) openBucket(ctx context.Context, text string, options *stardust.
 // before from has unlocked it.
 func (o *Opener) openReplica(ctx context.Context, db *Database, at Remote, raw objectstore.Store, from bucketdb.StoreFunc, options *stardust.Options) error {
 	log := o.ServiceLogger()
-	var plain atomic.Bool
-	recordingEncryption := func(ctx context.Context, file *stardust.DB) (objectstore.Store, error) {
-		store, err := from(ctx, file)
-		plain.Store(!isEncrypted(store))
-		return store, err
-	}
-	r, err := bucketdb.OpenReplica(ctx, recordingEncryption, bucketdb.ReplicaOptions{
+	r, err := bucketdb.OpenReplica(ctx, from, bucketdb.ReplicaOptions{
 		Cache: *at.Cache(raw), Path: db.File, Database: *options, OpenFile: o.openWithPrompt, Timeout: o.Outage.stallTimeout(),
 		Problem: func(err error) { log.Warn("bucket", "error", err) },
 		Warning: func(err error) { o.Warn("warning: %s", ui.Explain(at.WithChoices(err))) },
@@ -83,9 +76,6 @@ func (o *Opener) openReplica(ctx context.Context, db *Database, at Remote, raw o
 	}
 	db.DB, db.File, db.replica, db.bucket = r.DB, r.Path, r, raw
 	db.ends = append(db.ends, r.Close, func() error { return o.auditBucket(ctx, r) })
-	if !options.ReadOnly && plain.Load() && !r.Encrypted() {
-		o.WarnOfPlainCopy(Redacted(at.Text))
-	}
 	return nil
 }
 
@@ -99,22 +89,21 @@ func checkBucket(ctx context.Context, store objectstore.Store) error {
 	return err
 }
 
-// CreateBucket makes an empty database at a URL, with the keys that the flags name. With plain, this
+// CreateBucket makes an empty database at a URL, with the keys that the flags name. With --plain, this
 // machine accepts a plain one there, also one that exists, although it knew the URL as encrypted.
-func (o *Opener) CreateBucket(ctx context.Context, text string, plain bool) error {
+func (o *Opener) CreateBucket(ctx context.Context, text string) error {
 	at, err := FindRemote(text)
 	if err != nil {
 		return err
 	}
 	options := o.Options(false)
-	if options.Encryption, err = o.NewEncryption(ctx); err != nil {
+	if options.Encryption, err = o.NewEncryption(ctx, false); err != nil {
 		return err
 	}
-	if options.Encryption == nil && !plain {
-		if err := o.RefusePlain(Redacted(text), "add --encrypt, or leave the key out"); err != nil {
-			return err
-		}
+	if err := o.RefusePlain(Redacted(text), "add --encrypt, or leave the key out"); err != nil {
+		return err
 	}
+	plain := o.Keys.Plain
 	return at.InStore(ctx, o, true, func(store objectstore.Store) error {
 		cache := at.Cache(store)
 		switch err := CheckDatabase(ctx, store); {

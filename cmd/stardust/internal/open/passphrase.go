@@ -22,6 +22,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/base/parse"
 	"github.com/stardustdb/stardust/internal/base/system"
+	"github.com/stardustdb/stardust/internal/storage/seal"
 )
 
 // passphraseTries is how often the terminal is asked for the passphrase of one database.
@@ -169,6 +170,9 @@ func (o *Opener) AskPassphrase(ctx context.Context, fresh bool) (_ string, err e
 		return "", err
 	}
 	text, err := passphraseOf("the terminal", first).forNewKey()
+	if err == nil {
+		err = seal.CheckNewPassphrase(text) // before it is typed again
+	}
 	if err != nil {
 		return "", err
 	}

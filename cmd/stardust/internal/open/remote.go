@@ -124,8 +124,11 @@ func (p Remote) InBucket(ctx context.Context, o *Opener, db *stardust.DB, fn fun
 	})
 }
 
-// InFile calls fn with the database in the file, which must exist.
-func (p Remote) InFile(ctx context.Context, o *Opener, write bool, fn func(*stardust.DB) error) error {
+// InFile calls fn with the database in the file, which must exist. db is the command's other database, or nil.
+func (p Remote) InFile(ctx context.Context, o *Opener, db *stardust.DB, write bool, fn func(*stardust.DB) error) error {
+	if db.Encrypted() {
+		o.Keys.AllowPlain(p.File)
+	}
 	run := func(s *Session) error { return fn(s.DB) }
 	if !write {
 		if _, err := os.Stat(p.File); errors.Is(err, fs.ErrNotExist) {

@@ -38,7 +38,7 @@ func TestAJobWhoseCacheIsDeletedIsToldToRunAgain(t *testing.T) {
 	o := &Opener{TakesBuckets: true}
 	o.Now = time.Now
 	o.Err = io.Discard
-	if err := o.CreateBucket(t.Context(), url, false); err != nil {
+	if err := o.CreateBucket(t.Context(), url); err != nil {
 		t.Fatal(err)
 	}
 	err := o.Write(t.Context(), url, false, func(s *Session) error {
