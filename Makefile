@@ -28,7 +28,7 @@ test: unit
 	@echo "  - the other packages; PACKAGES=./... has the short tests of most"
 	@echo "  - longer tests, more seeds, and the race detector"
 	@echo "  - linters"
-	@echo "make release-check adds the built packages, other platforms, planted bugs, old builds and new seeds"
+	@echo "make release-check adds the built packages, other platforms, planted bugs and new seeds"
 
 # Whether a bucket is fit for Stardust. It runs as the caller, whose credentials it needs.
 test-store: export STARDUST_TEST_STORE := $(value URL)

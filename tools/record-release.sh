@@ -1,29 +1,26 @@
 #!/bin/sh
-# Records what a release offers and stores in internal/testing/compat/testdata/COMMIT, where the tests
-# hold every later version to it. Facts and examples that an earlier record has are left out.
+# Records what a release stores in internal/testing/compat/testdata/stored/COMMIT.tar.gz, which the tests
+# open with every later version.
 #
-#   tools/record-release.sh 0.6 c762c764
+#   tools/record-release.sh 0.12 53ba4fea
 #
-# Needs GNU tar, coreutils and a few minutes.
+# Needs GNU tar, coreutils, curl and a few minutes.
 set -eu
 [ $# = 2 ] || { echo "usage: $0 NUMBER COMMIT" >&2; exit 2; }
 cd "$(dirname -- "$0")/.."
 records=$PWD/internal/testing/compat/testdata
-record=$records/$2
+record=$records/stored/$2.tar.gz
 [ ! -e "$record" ] || { echo "$record exists, and a record never changes" >&2; exit 1; }
 work=$(mktemp -d /tmp/release.XXXXXX) # its name ends up in the record
-trap 'rm -rf "$work"' EXIT
+server=
+trap '[ -z "$server" ] || kill "$server"; rm -rf "$work"' EXIT
 
-mkdir "$work/source" "$work/stored" "$work/record" "$work/record/examples"
+mkdir "$work/source" "$work/stored"
 git archive "$2" | tar -x -C "$work/source"
 (cd "$work/source" && ${GO:-go} build -o ../stardust ./cmd/stardust)
-${GO:-go} test -count=1 -vet=off ./internal/testing/compat -run '^TestRecord$' -record "$work"
-cp "$work/source"/*example_test.go "$work/record/examples"
-for earlier in "$records"/*/examples; do
-	if diff -r "$earlier" "$work/record/examples" >/dev/null 2>&1; then rm -r "$work/record/examples"; fi
-done
 
-stardust() { XDG_CACHE_HOME=$work/cache "$work/stardust" -q "$@" >/dev/null; }
+export XDG_CACHE_HOME="$work/cache"
+stardust() { "$work/stardust" -q "$@" >/dev/null; }
 
 # keep notes the latest revision of files.db, and the digests of what it must hold.
 keep() {
@@ -47,11 +44,6 @@ mv ../files/large ../files/docs/moved && stardust mv files.db large docs/moved
 rm ../files/nothing && stardust rm files.db nothing
 stardust patch files.db docs/note.txt 'color red' && keep
 stardust backup files.db backup.db
-
-# Fast commits raise the tables to version 8.
-cp files.db fast.db
-stardust fast-commits fast.db on
-echo fast | stardust put fast.db - fast.txt
 
 stardust store put ../files/docs/note.txt ./store/docs/note.txt
 stardust mirror warm --upstream "file://$PWD/store" --dir mirror
@@ -105,8 +97,69 @@ tag_all encrypted-forgotten.db --passphrase-file passphrase
 expire encrypted-forgotten.db encrypted-expired-bucket --passphrase-file passphrase
 ls expired-bucket/snapshots/* encrypted-expired-bucket/snapshots/* >/dev/null
 
+# A merged branch with later work, one whose merge was undone, one with a tag of its own, and a deleted one.
+store() { echo "$3" | stardust put "$1" - "$2" --parents; }
+store branches.db app/config old
+stardust branch branches.db app merged
+store branches.db merged/first first
+stardust merge branches.db merged app
+store branches.db merged/second second
+stardust branch branches.db app undone
+store branches.db undone/third third
+stardust merge branches.db undone app
+stardust undo branches.db latest
+stardust branch branches.db app tagged --tag trial
+store branches.db tagged/config new
+stardust branch branches.db app deleted
+stardust branch branches.db --delete deleted
+
+# Three runs of each kind of series, and two policies that have not been applied to them.
+store series.db first first
+stardust forget series.db --keep-last 2 --save
+stardust forget series.db --in /mail --keep-last 1 --save
+mkdir ../home ../mail ../etc ../srv ../retired
+for night in 1 2 3; do
+	for folder in home mail etc srv retired; do echo "$folder $night" >"../$folder/file"; done
+	stardust import series.db ../home /home --delete --host laptop
+	stardust import series.db ../mail /mail --delete --host laptop
+	(cd .. && stardust import stored/series.db etc srv --into /server --delete --host server)
+	cp -r ../home "../snapshot-$night"
+	stardust import series.db "../snapshot-$night" /dated --delete --host laptop
+	stardust import series.db "../snapshot-$night" /named --delete --host "pod-$night" --series nightly
+	stardust import series.db ../retired /retired --delete --host laptop
+	echo "dump $night" | stardust put series.db - dump.sql --host laptop
+done
+stardust forget series.db --end-series laptop:/retired
+echo "$work" >series-sources
+
+# A live replica with a write of its own, and a partial one that has read one file and not pushed another.
+stardust push files.db "file://$PWD/live-bucket"
+echo live >../live.txt
+stardust replicate --live live.db "file://$PWD/live-bucket" -- "$work/stardust" -q put live.db ../live.txt live.txt
+stardust push files.db "file://$PWD/partial-bucket"
+stardust clone "file://$PWD/partial-bucket" partial.db --keep 1MB
+stardust cat partial.db docs/note.txt
+store partial.db unpushed.txt unpushed
+
+# Accounts, and three links that a server has seen. Two last a century. The server's own gets its longest life, a year.
+cp backup.db served.db
+mkdir secrets
+echo 'a long password' | stardust user add accounts ada
+"$work/stardust" -q token add accounts reader --root /docs --read-only >secrets/token
+stardust token add accounts uploader --s3
+"$work/stardust" -q share accounts /docs/note.txt --expires 876000h --server http://server >secrets/current-link
+first=$(find revisions -type f -printf '%f\n' | sort -n | head -1)
+"$work/stardust" -q share accounts /docs/note.txt --at "$first" --expires 876000h --server http://server >secrets/earlier-link
+"$work/stardust" -q serve served.db --users accounts --listen= --socket ../socket &
+server=$!
+ask() { curl --fail --silent --location --unix-socket ../socket "$@"; }
+ask --retry 20 --retry-all-errors --retry-delay 1 http://server/readyz >/dev/null
+ask --user 'ada:a long password' --json '{"path":"docs/note.txt","seconds":3153600000}' http://server/v1/shares >secrets/server-link.json
+for link in secrets/*-link; do ask "$(cat "$link")" >/dev/null; done
+kill "$server" && wait "$server"
+server=
+
 tar --format=posix --pax-option=exthdr.name=%f,delete=atime,delete=ctime --sort=name --owner=0 --group=0 --numeric-owner \
 	-c -- * | gzip -9n >../stored.tar.gz
-mv ../stored.tar.gz "$records/stored/$1.tar.gz"
-mv ../record "$record"
+mv ../stored.tar.gz "$record"
 echo "$1 $2" >>"$records/releases.txt"

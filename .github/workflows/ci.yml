@@ -45,8 +45,6 @@ jobs:
       options: --privileged --shm-size=8g # for FUSE, mounts and user namespaces; for the tests' files
     steps:
       - uses: actions/checkout@v4
-        with:
-          fetch-depth: 0 # earlier releases are tested from the history
       - uses: ./.github/actions/toolchains
       - run: make ci PARTS='${{ matrix.parts }}'
 

@@ -25,7 +25,5 @@ jobs:
       options: --privileged --shm-size=8g
     steps:
       - uses: actions/checkout@v4
-        with:
-          fetch-depth: 0
       - uses: ./.github/actions/toolchains
       - run: make ${{ matrix.arguments }}

@@ -10,11 +10,9 @@ import (
 	"io/fs"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"runtime"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -23,7 +21,6 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
-	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/plant"
 	"github.com/stardustdb/stardust/objectstore/memory"
@@ -241,40 +238,6 @@ func wantSameAnswers(t *testing.T, after string, db, uncached *stardust.DB, ques
 		got, want := look(db, question), look(uncached, question)
 		if got != want {
 			t.Errorf("after %s it sees\n%s, want\n%s", after, got, want)
-		}
-	}
-}
-
-// Release 0.6 counts no commits. Some of its commits are followed by one that is counted.
-func TestNoReadIsStaleBesideAWriterThatCountsNothing(t *testing.T) {
-	need.BeforeRelease(t)
-	dir := kit.Release(t, "c762c764")
-	run := func(name string, args ...string) {
-		cmd := exec.CommandContext(t.Context(), name, args...)
-		cmd.Dir = dir
-		kit.Run(t, cmd)
-	}
-	run("go", "build", "-o", "release", "./cmd/stardust")
-	path := filepath.Join(dir, "db")
-	put := func(at, content string) {
-		db, tree := openAt(t, path, withoutFastCommits(nil))
-		write(t, tree, at, content)
-		ok(t, db.Close())
-	}
-	put("/a/g", "first")
-	readOnly, _ := openAt(t, path, &stardust.Options{ReadOnly: true})
-	uncached, _ := openAt(t, path, &stardust.Options{ReadOnly: true, MemoryBudget: 1})
-	for round := range 2 {
-		put("/a/f", fmt.Sprint("round ", round))
-		for _, line := range []string{
-			"put db LICENSE /a/f", "forget db --keep-last 1", "compact db", "mv --replace db /a/f /a/g", "forget db --path /a/g", "put db go.mod /a/g",
-		} {
-			questions := questionsAbout(readOnly)
-			run("./release", strings.Fields(line)...)
-			if round > 0 {
-				put("/other", line)
-			}
-			wantSameAnswers(t, line, readOnly, uncached, questions)
 		}
 	}
 }

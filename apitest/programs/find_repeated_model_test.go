@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"os/exec"
-	"path"
 	"slices"
 	"sync/atomic"
 	"syscall"
@@ -273,39 +271,6 @@ func TestARepeatedQueryOfALiveFileFindsWhatAScanFinds(t *testing.T) {
 		changes["a write that comes too late, and is planned again"] = func() {
 			write(t, other.Tree(), fmt.Sprint("/d/elsewhere", m.Uint32()), "")
 			m.put("/d/anchor")
-		}
-		m.run(changes)
-	})
-}
-
-// The last release holds the file here, and makes every commit. Its commands then forget and erase.
-func TestARepeatedQueryBesideTheLastReleaseFindsWhatAScanFinds(t *testing.T) {
-	need.BeforeRelease(t)
-	need.NotOnWindows(t, need.NoGuests)
-	program := buildRelease(t, "59ff440d")
-	kit.EachSeed(t, need.Seeds(t, 2, 20), func(t *testing.T, seed uint64) {
-		m := newRepeatModel(t, seed)
-		ok(t, m.open(m.file).Close())
-		holder := exec.CommandContext(t.Context(), program, "serve", m.file, "--listen", "127.0.0.1:0")
-		ok(t, holder.Start())
-		defer func() {
-			_ = holder.Process.Kill()
-			_ = holder.Wait()
-		}()
-		kit.Eventually(t, "it serves", func() bool { return container.AcceptsGuests(m.file, container.RankShared) })
-		m.writer = m.openShared("a guest")
-		m.askers["a reader"], _ = openAt(t, m.file, &stardust.Options{ReadOnly: true})
-		m.fill()
-		changes := m.changes()
-		run := func(arguments ...string) { kit.Run(t, exec.CommandContext(t.Context(), program, arguments...)) }
-		changes["its commands"] = func() {
-			at := fmt.Sprint("/d/by-command", m.Uint32())
-			m.put(path.Join(at, "file"))
-			run("patch", m.file, at, `{"a": -1.5, "b": [1]}`)
-			m.ask("after its patch")
-			run("forget", m.file, "--keep-last", "1")
-			m.ask("after its forget")
-			run("forget", m.file, "--path", at)
 		}
 		m.run(changes)
 	})

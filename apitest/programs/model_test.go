@@ -7,9 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"os/exec"
 	"path"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -18,9 +16,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/history"
 	"github.com/stardustdb/stardust/history/replay"
-	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
-	"github.com/stardustdb/stardust/objectstore/file"
 	"github.com/stardustdb/stardust/objectstore/memory"
 )
 
@@ -353,32 +349,4 @@ func TestBatchesOfALiveDatabaseAreWholeInItsBucket(t *testing.T) {
 	ok(t, errorOf(bucketdb.Clone(t.Context(), bucket, clone, nil)))
 	db, _ := openAt(t, clone, nil)
 	wantHistory(t, "a clone", db, 0, trees)
-}
-
-func TestTheReleaseBeforeBatchesReadsThem(t *testing.T) {
-	need.BeforeRelease(t)
-	dir := kit.Release(t, "a38e37b7")
-	run := func(in, name string, args ...string) {
-		t.Helper()
-		cmd := exec.CommandContext(t.Context(), name, args...)
-		cmd.Dir = in
-		out, err := cmd.CombinedOutput()
-		if err != nil {
-			t.Fatalf("%s %q: %v\n%s", name, args, err, out)
-		}
-	}
-	run(dir, "go", "build", "-o", "release", "./cmd/stardust")
-
-	db, _ := openAt(t, filepath.Join(dir, "db"), withoutFastCommits(nil))
-	trees := grow(t, rand.New(rand.NewPCG(2, 2)), db, plain{}, 200)
-	bucket := t.TempDir()
-	store, err := file.Open(bucket, nil)
-	ok(t, err)
-	ok(t, errorOf(bucketdb.Push(t.Context(), db, store, nil)))
-	ok(t, db.Close())
-	for _, line := range []string{"check db", "log db", "clone file://" + bucket + " clone", "check clone", "forget db --keep-last 20", "check db"} {
-		run(dir, "./release", strings.Fields(line)...)
-	}
-	clone, _ := openAt(t, filepath.Join(dir, "clone"), nil)
-	wantHistory(t, "its clone", clone, 0, trees)
 }

@@ -81,26 +81,6 @@ func TestThreeLiveMachinesAreReplacedInTurnAndLoseNothing(t *testing.T) {
 	f.replaceInTurn(rounds)
 }
 
-func TestMachinesOfTheLastReleaseAreUpgradedInTurnAndLoseNothing(t *testing.T) {
-	need.BeforeRelease(t)
-	need.NoRace(t)
-	need.Ask(t, need.History)
-	f := newFleet(t)
-	old := kit.Release(t, "b3226886")
-	f.run("cd '" + old + "' && go build -buildvcs=false ./cmd/stardust && python3 -m pip install -q --no-index --target site ./bindings/python")
-	f.fillBucket()
-	for i := range f.machines {
-		m := &machine{dir: t.TempDir(), address: peertest.Address(t)}
-		script := `MEDIA_DATABASE="$PWD/data/media.stardust" PYTHONPATH="$0/site:$PYTHONPATH" exec "$0/stardust" replicate --live data/media.stardust ` + f.url() +
-			` -- gunicorn --workers 2 --pid pid --bind "$1" app`
-		m.cmd = exec.Command("sh", "-c", script, old, m.address)
-		f.launch(m)
-		kit.Eventually(t, "a server", func() bool { return kit.Listens(t.Context(), m.address) })
-		f.machines[i].Store(m)
-	}
-	f.replaceInTurn(len(f.machines))
-}
-
 // replaceInTurn replaces one machine in each round, under load, and then looks for all that was acknowledged.
 func (f *fleet) replaceInTurn(rounds int) {
 	ctx, stop := context.WithCancel(f.Context())

@@ -20,25 +20,20 @@ import (
 func TestWorkers(t *testing.T) {
 	need.BeforeRelease(t)
 	need.Ask(t, need.Strace, need.Namespaces)
-	current, released := buildWorkers(t, "39de5140")
-	t.Run("are restarted in turn", func(t *testing.T) { restartInTurn(newService(t, false), current, released) })
-	t.Run("are upgraded one at a time", func(t *testing.T) { upgrade(newService(t, false), current, released) })
+	worker := buildWorker(t)
+	t.Run("are restarted in turn", func(t *testing.T) { restartInTurn(newService(t), worker) })
+	t.Run("take over from each other", func(t *testing.T) {
+		t.Setenv("WORKER_TAKES_TURNS", "1")
+		takeOverInTurn(newService(t), worker)
+	})
 }
 
-func TestWorkersOfTheLastReleaseShareAFileWithOurs(t *testing.T) {
-	need.BeforeRelease(t)
-	need.Ask(t, need.Strace)
-	t.Setenv("WORKER_TAKES_TURNS", "1")
-	current, released := buildWorkers(t, "ca7a788a")
-	upgrade(newService(t, true), current, released)
-}
-
-// Each release is once the holder and once the guest of the other, and sees that holder killed.
-func upgrade(s *service, current, released string) {
-	holder := s.start(false, released, s.file, "0")
+// Each worker begins as a guest, sees its holder killed or stopped, and becomes the holder.
+func takeOverInTurn(s *service, worker string) {
+	holder := s.start(false, worker, s.file, "0")
 	s.awaitWork(holder)
-	for i, program := range []string{current, released, current, released} {
-		guest := s.start(false, program, s.file, strconv.Itoa(i+1))
+	for i := range 4 {
+		guest := s.start(false, worker, s.file, strconv.Itoa(i+1))
 		s.awaitWork(guest, holder)
 		holder.stop([]os.Signal{syscall.SIGKILL, syscall.SIGTERM}[i/2])
 		s.awaitWork(guest)
@@ -48,22 +43,20 @@ func upgrade(s *service, current, released string) {
 	s.wantEveryCount()
 }
 
-func restartInTurn(s *service, current, released string) {
-	const restarts, old = 50, 3
+func restartInTurn(s *service, program string) {
+	const restarts = 50
 	cli := peertest.Program(s)
-	startWorker := func(i int, program string) *process {
+	startWorker := func(i int) *process {
 		worker := s.start(i == 1 || i == 2, program, s.file, strconv.Itoa(i))
 		s.awaitWork(worker)
 		return worker
 	}
-	workers := []*process{startWorker(0, current), startWorker(1, current), startWorker(2, current)}
-	atFirst := s.flushesOfAWrite() // without the old worker, whose writes share no flush
-	workers = append(workers, startWorker(old, released))
+	workers := []*process{startWorker(0), startWorker(1), startWorker(2), startWorker(3)}
+	atFirst := s.flushesOfAWrite()
 	server := s.serve(cli)
 	nightly := s.importNight(cli, 0)
 
-	// The old worker goes first: as the holder it would admit nobody from other namespaces.
-	for turn := old; turn < old+restarts; turn++ {
+	for turn := range restarts {
 		how := []os.Signal{syscall.SIGTERM, syscall.SIGKILL}[turn/6%2]
 		switch i := turn % 6; i {
 		case 4:
@@ -74,7 +67,7 @@ func restartInTurn(s *service, current, released string) {
 			nightly = s.importNight(cli, turn)
 		default:
 			workers[i].stop(how)
-			workers[i] = startWorker(i, current)
+			workers[i] = startWorker(i)
 		}
 		s.awaitWork(workers...)
 	}

@@ -21,24 +21,11 @@ import (
 
 var must = kit.Must
 
-func runIn(t *testing.T, dir string, line ...string) {
-	t.Helper()
-	cmd := exec.CommandContext(t.Context(), line[0], line[1:]...)
-	cmd.Dir = dir
-	out, err := cmd.CombinedOutput()
-	if err != nil {
-		t.Fatalf("%s: %v\n%s", line, err, out)
-	}
-}
-
-// buildWorkers returns the worker as this source builds it, and as the commit of a release does.
-func buildWorkers(t *testing.T, release string) (current, released string) {
-	dir := kit.Release(t, release)
-	must(t, os.CopyFS(filepath.Join(dir, "worker"), os.DirFS("worker")))
-	current, released = filepath.Join(dir, "current"), filepath.Join(dir, "released")
-	runIn(t, ".", "go", "build", "-buildvcs=false", "-o", current, "./worker")
-	runIn(t, dir, "go", "build", "-buildvcs=false", "-o", released, "./worker")
-	return current, released
+// buildWorker returns the path of the worker's program.
+func buildWorker(t *testing.T) string {
+	worker := filepath.Join(t.TempDir(), "worker")
+	kit.Run(t, exec.CommandContext(t.Context(), "go", "build", "-buildvcs=false", "-o", worker, "./worker"))
+	return worker
 }
 
 // service is a database and what its workers have acknowledged.
@@ -51,13 +38,12 @@ type service struct {
 	counts map[string]int
 }
 
-// newService returns one whose versions expire after a second. Releases up to 0.7 need it without fast commits.
-func newService(t *testing.T, hasFastCommits bool) *service {
+// newService returns one whose versions expire after a second.
+func newService(t *testing.T) *service {
 	s := &service{T: t, dir: t.TempDir(), counts: make(map[string]int)} // on a disk, where flushes take time
 	s.file = filepath.Join(s.dir, "db")
 	db, _, err := stardust.OpenTree(s.file, nil)
 	must(t, err)
-	must(t, db.SetFastCommits(t.Context(), hasFastCommits))
 	must(t, cmp.Or(db.SetRetention(t.Context(), &stardust.ForgetOptions{KeepWithin: time.Second}), db.Close()))
 	return s
 }

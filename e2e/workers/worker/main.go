@@ -1,5 +1,4 @@
-// Command worker is one process of a service under load. It uses only what release 39de5140 has, so
-// that it can be built with that release too.
+// Command worker is one process of a service under load.
 //
 //	worker FILE NAME
 //
@@ -71,11 +70,6 @@ func count(ctx context.Context, tree stardust.Tree, path string) error {
 	return nil
 }
 
-// exclusive is a tree of release 0.7 or later.
-type exclusive interface {
-	Exclusively(func(*stardust.Batch) error) (stardust.BatchResult, error)
-}
-
 // write is mostly a small put. Now and then it is a larger one, or a batch.
 func write(tree stardust.Tree, path string, count int, options *stardust.PutOptions) (err error) {
 	text := fmt.Appendln(nil, count, path)
@@ -85,7 +79,7 @@ func write(tree stardust.Tree, path string, count int, options *stardust.PutOpti
 	edit := func(b *stardust.Batch) error { return b.WriteFile(path, text, options) }
 	switch {
 	case count%3 == 0 && os.Getenv("WORKER_TAKES_TURNS") != "":
-		_, err = any(tree).(exclusive).Exclusively(edit)
+		_, err = tree.Exclusively(edit)
 	case count%5 == 0:
 		_, err = tree.Transact(edit)
 	default:

@@ -13,46 +13,51 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stardustdb/stardust/internal/testing/peertest"
 )
 
-// firstWithForgotten is release 0.6, the first whose record has files that have forgotten.
-const firstWithForgotten = "c762c764"
-
 func TestWhatEveryReleaseStoredIsReadAndWritten(t *testing.T) {
 	t.Parallel()
-	path := peertest.Program(t)
-	eachRelease(t, func(t *testing.T, release string) {
-		dir := unpack(t, filepath.Join("testdata", "stored", release+".tar.gz"))
-		run := func(name string, check func(p program)) {
-			t.Run(name, func(t *testing.T) { check(program{t, path, dir}) })
-		}
-		run("file", func(p program) { p.checkDatabase("files.db") })
-		run("backup", func(p program) { p.checkDatabase("backup.db") })
-		run("mirror", program.checkMirror)
-		offered := recordedUpTo(t, release, "program.txt")
-		if !offered["command push"] {
-			return // it had neither buckets nor encryption
-		}
-		const key = "--passphrase-file=passphrase"
-		run("encrypted file", func(p program) { p.checkDatabase("encrypted.db", key) })
-		run("bucket", func(p program) { p.checkBucket("bucket") })
-		run("encrypted bucket", func(p program) { p.checkBucket("encrypted-bucket", key) })
-		run("lazy clone", program.checkLazyClone)
-		all := releases(t)
-		if slices.Index(all, release) < slices.Index(all, firstWithForgotten) {
-			return
-		}
-		run("file that has forgotten", func(p program) { p.checkForgotten("forgotten.db", "expired-bucket") })
-		run("encrypted file that has forgotten", func(p program) {
+	const key = "--passphrase-file=passphrase"
+	checks := []struct {
+		name, file string // file is in each archive that the check applies to
+		check      func(program)
+	}{
+		{"file", "files.db", func(p program) { p.checkDatabase("files.db") }},
+		{"backup", "backup.db", func(p program) { p.checkDatabase("backup.db") }},
+		{"mirror", "mirror", program.checkMirror},
+		{"encrypted file", "encrypted.db", func(p program) { p.checkDatabase("encrypted.db", key) }},
+		{"bucket", "bucket", func(p program) { p.checkBucket("bucket") }},
+		{"encrypted bucket", "encrypted-bucket", func(p program) { p.checkBucket("encrypted-bucket", key) }},
+		{"lazy clone", "lazy.db", program.checkLazyClone},
+		{"file that has forgotten", "forgotten.db", func(p program) { p.checkForgotten("forgotten.db", "expired-bucket") }},
+		{"encrypted file that has forgotten", "encrypted-forgotten.db", func(p program) {
 			p.checkForgotten("encrypted-forgotten.db", "encrypted-expired-bucket", key)
-		})
-		if offered["command fast-commits"] {
-			run("file with fast commits", func(p program) { p.checkDatabase("fast.db") })
+		}},
+		{"file with fast commits", "fast.db", func(p program) { p.checkDatabase("fast.db") }},
+		{"branches", "branches.db", program.checkBranches},
+		{"policies", "series.db", program.checkPolicies},
+		{"live replica", "live.db", program.checkLiveReplica},
+		{"partial file", "partial.db", program.checkPartialFile},
+		{"accounts", "accounts", program.checkAccounts},
+	}
+	path, applied := peertest.Program(t), make(map[string]bool)
+	for _, line := range readLines(t, "testdata/releases.txt") {
+		_, release, _ := strings.Cut(line, " ")
+		dir := unpack(t, filepath.Join("testdata", "stored", release+".tar.gz"))
+		for _, c := range checks {
+			if _, err := os.Stat(filepath.Join(dir, c.file)); err == nil {
+				applied[c.name] = true
+				t.Run(release+"/"+c.name, func(t *testing.T) { c.check(program{t, path, dir}) })
+			}
 		}
-	})
+	}
+	if len(applied) != len(checks) {
+		t.Errorf("the archives have data only for these checks: %v", applied)
+	}
 }
 
 // unpack returns a new directory with the files of an archive, and their times.

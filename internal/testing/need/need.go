@@ -77,7 +77,6 @@ const (
 	FUSE            Thing = "fuse"               // /dev/fuse and fusermount3, to mount a database
 	SQLite3         Thing = "sqlite3"            // Debian's sqlite3
 	Git             Thing = "git"                // git
-	History         Thing = "history"            // a clone that has the commits of the releases
 	Curl            Thing = "curl"               // curl
 	Rsync           Thing = "rsync"              // rsync
 	Vim             Thing = "vim"                // an editor that saves by renaming
@@ -183,7 +182,6 @@ func entries() []entry {
 		{FUSE, "the mount", "apt-get install fuse3; load the module fuse, or give the container /dev/fuse", fuse},
 		{SQLite3, "SQLite on the mount", "apt-get install sqlite3", program("sqlite3")},
 		{Git, "git on the mount", "apt-get install git", program("git")},
-		{History, "the tests and programs of earlier releases", "git fetch --unshallow, in a clone", history},
 		{Curl, "three of the tutorials", "apt-get install curl", program("curl")},
 		{Vim, "saves by vim on the mount", "apt-get install vim", program("vim")},
 		{Rsync, "rsync on the mount", "apt-get install rsync", program("rsync")},
@@ -307,7 +305,7 @@ func find(thing Thing) (string, error) {
 // isProgram reports whether a thing is installed, and not what the machine, its
 // kernel or the user are like.
 func (t Thing) isProgram() bool {
-	return !slices.Contains([]Thing{Go, Race, Run386, Attributes, Mount, MemoryLimit, Ordinary, Case, Symlinks, RawNames, Terminal, History}, t)
+	return !slices.Contains([]Thing{Go, Race, Run386, Attributes, Mount, MemoryLimit, Ordinary, Case, Symlinks, RawNames, Terminal}, t)
 }
 
 func without(thing Thing) bool { return isNamed(thing) || isNamed("programs") && thing.isProgram() }

@@ -154,18 +154,6 @@ func moduleRoot() (string, error) {
 	}
 }
 
-// history returns the root of the module, if git has all releases there.
-func history() (string, error) {
-	const firstRelease = "d9dafe9"
-	root, err := moduleRoot()
-	if err != nil {
-		return "", err
-	}
-	// The checkout may belong to another user than the one who tests.
-	_, err = output("git", "-c", "safe.directory=*", "-C", root, "cat-file", "-e", firstRelease)
-	return root, err
-}
-
 // raceDetector builds what the race detector takes from C.
 func raceDetector() (string, error) {
 	_, err := output("go", "build", "-race", "-buildmode=default", "runtime/cgo")
