@@ -13,9 +13,10 @@ import (
 //
 //	stardust.Filter{"owner": "ada", "year": stardust.Filter{"$gte": 2020}}
 //
-// A value must equal the attribute, or an element of it. An object is matched member by member. Nil also matches a
-// missing attribute. The operators under a name are $gt, $gte, $lt, $lte, $ne, $in, $nin, $all, $exists and
-// $icontains, which finds a part of a text in any case. $or and $and take a slice of filters. Write times with [FormatTime].
+// A value must equal the attribute, or an element of it. An object is matched member by member, and may hold
+// operators, so put a value from a request under $eq, which takes it as it is. The other operators under a name are
+// $gt, $gte, $lt, $lte, $ne, $in, $nin, $all, $exists and $icontains, which finds a part of a text in any case. $or and
+// $and take a slice of filters. Nil is refused as a value; $exists tests for a missing attribute. Write times with [FormatTime].
 type Filter map[string]any
 
 // FormatTime returns a time as the bindings for Python and Node store one, such as "2026-05-01T12:00:00.000Z": in UTC,

@@ -116,13 +116,13 @@ func (m *findModel) condition(depth int) string {
 			return `{"m0":` + m.condition(depth-1) + `}`
 		}
 	case 5:
-		return `{"$ne":` + pick(m, "null", m.value(1)) + `}`
+		return `{"$ne":` + m.value(1) + `}`
 	case 6:
 		return `{"$all":[` + m.list(2, func(int) string { return m.value(1) }) + `]}`
 	case 7:
 		return fmt.Sprintf(`{"$or":[{"m0":%s},{"m1":%s}]}`, m.value(0), m.value(0))
 	case 8:
-		return "null"
+		return `{"$eq":` + m.value(2) + `}`
 	case 9, 10:
 		return `{"$icontains":` + pick(m, modelParts...) + pick(m, "", "", `,"$ne":`+m.value(0), `,"$lt":`+bound()) + `}`
 	}
@@ -145,6 +145,7 @@ func (m *findModel) filter(depth int) string {
 
 // typedConditions pairs what a person types with the filter that means the same for modelScalars.
 var typedConditions = [][2]string{
+	{`rare!=null`, `{"rare":{"$exists":true,"$ne":null}}`},
 	{`a!=1`, `{"a":{"$nin":[1,"1"]}}`},
 	{`a = a b or b=0,25`, `{"$or":[{"a":"a b"},{"b":0.25}]}`},
 	{`b<=1.1.2020 and a>'a'`, `{"b":{"$in":["2019-11-05","2020-01-01T00:00:00.000Z"]},"a":{"$gt":"a"}}`},
@@ -224,7 +225,7 @@ type modelQuery struct {
 }
 
 func (m *findModel) query(nodes []scanned) modelQuery {
-	text := m.filter(2)
+	text := strings.ReplaceAll(m.filter(2), "null", "false") // which only a stored value may be
 	q := modelQuery{filter: decodeJSON[map[string]any](m.t, text)}
 	q.top, q.options, q.meant = pick(m, "/", "/", path.Dir(pick(m, nodes...).path), pick(m, nodes...).path), m.options(nodes), q.filter
 	if m.IntN(6) == 0 {

@@ -166,6 +166,9 @@ func operatorHolds(name string, operand, value any) bool {
 	}
 	elements, _ := value.([]any)
 	return slices.ContainsFunc(append([]any{value}, elements...), func(one any) bool {
+		if name == "$eq" {
+			return sameValue(operand, one)
+		}
 		if name == "$icontains" {
 			text, isText := one.(string)
 			return isText && strings.Contains(inCapitals(text), inCapitals(operand.(string)))
@@ -188,7 +191,7 @@ func equalityHolds(wanted, value any) bool {
 		items, _ := one.([]any)
 		switch {
 		case !isFilter:
-			return sameValue(wanted, one) || wanted == nil && one == missing{}
+			return sameValue(wanted, one)
 		case len(members) == 0:
 			return isObject
 		}

@@ -160,7 +160,17 @@ func TestABadQueryIsRefusedWithItsCause(t *testing.T) {
 		{f{"year": f{"$all": 1}}, o{}, "takes an array"},
 		{f{"$gt": 1}, o{}, "must stand under a name"},
 		{f{"year": f{"$gt": 1, "month": 2}}, o{}, "only beside other operators"},
-		{f{"year": f{"$gt": nil}}, o{}, "takes a number or text"},
+		{f{"year": f{"$gt": true}}, o{}, "takes a number or text"},
+		{f{"$or": []f{{"owner": nil}, {"readers": nil}}}, o{}, `"owner": null is no value to compare with; {"$exists": false}`},
+		{f{"year": f{"$gt": nil}}, o{}, "$exists"},
+		{f{"year": f{"$eq": (*int)(nil)}}, o{}, "$exists"},
+		{f{"year": f{"$ne": nil}}, o{}, "$exists"},
+		{f{"year": f{"$in": []any{1, nil}}}, o{}, "$exists"},
+		{f{"year": f{"$nin": []any{nil}}}, o{}, "$exists"},
+		{f{"year": f{"$all": []any{nil}}}, o{}, "$exists"},
+		{f{"scan": f{"dpi": nil}}, o{}, "$exists"},
+		{nil, o{Where: []string{`{"owner": null}`}}, "$exists"},
+		{nil, o{Where: []string{`scan={"dpi":null}`}}, "$exists"},
 		{f{"year": f{"$in": "ab"}}, o{}, "takes an array"},
 		{f{"year": f{"$exists": 1}}, o{}, "takes true or false"},
 		{f{"year": f{"$in": make([]int, stardust.MaxFilterValues)}}, o{}, "at most 10000 values"},
@@ -363,4 +373,16 @@ func TestMoreThanASortHoldsIsSortedInPasses(t *testing.T) {
 	if err != nil || len(facets) != stardust.MaxFacets || !slices.Equal(facets[:2], []stardust.Facet{{Value: text(count - 1), Count: 2}, {Value: text(0), Count: 1}}) {
 		t.Errorf("%d facets, or the wrong ones first: %v", len(facets), err)
 	}
+}
+
+func TestAnObjectUnderEqIsAValue(t *testing.T) {
+	t.Parallel()
+	type f = stardust.Filter
+	_, tree := openAt(t, newPath(t), nil)
+	putAll(t, tree, "/a", `readers [ada bob]`, "/b", `readers {$ne ""}`, "/c", `readers [{id 1, name ada}]`, "/d", `owner ada`)
+	wantFound(t, tree, f{"readers": f{"$eq": "ada"}}, nil, "/a")
+	wantFound(t, tree, f{"readers": f{"$eq": f{"$ne": ""}}}, nil, "/b")
+	wantFound(t, tree, f{"readers": f{"$eq": f{"name": "ada", "id": 1.0}}}, nil, "/c")
+	wantFound(t, tree, f{"readers": f{"$eq": f{"id": 1}}}, nil, "")
+	wantFound(t, tree, f{"readers": f{"$eq": f{"id": f{"$exists": false}}}}, nil, "")
 }

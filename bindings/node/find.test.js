@@ -65,6 +65,8 @@ withDatabase("pages and cursors stay in one revision", async (db) => {
 withDatabase("a bad query is refused, and one that is left or aborted is released", async (db) => {
   await fill(db, 200);
   await assert.rejects(all(db.find("/", { owner: undefined })), /owner is undefined/);
+  await assert.rejects(all(db.find("/", { owner: { $in: ["ada", undefined] } })), /is undefined/);
+  await assert.rejects(all(db.find("/", { owner: { $eq: null } })), /\$exists/);
   await assert.rejects(all(db.find("/", { owner: /u1/ })), /regular expression/);
   await assert.rejects(all(db.find("/", { n: { $not: 1 } })), { code: "EINVAL", message: /"\$not" is unknown/ });
   await assert.rejects(all(db.find("/", {}, { order_by: "n" })), /order_by/);

@@ -93,12 +93,13 @@ export interface Version extends Entry {
 
 /**
  * Conditions on attributes, which must all hold. A value must equal the attribute, or an element of it. An object is matched
- * member by member. Null also matches a missing attribute, and a Date stands for the text that a write stores. A string is DUST.
+ * member by member. Put a value from a request under $eq, where an object is no operator. Null and undefined are refused; use $exists.
+ * A Date stands for the text that a write stores. A string is DUST.
  */
 export type Filter = Record<string, any> | string;
 
 /** The operators that stand under an attribute's name. Beside the names, $or and $and take an array of filters. */
-export type Operator = "$ne" | "$gt" | "$gte" | "$lt" | "$lte" | "$in" | "$nin" | "$all" | "$exists" | "$icontains";
+export type Operator = "$eq" | "$ne" | "$gt" | "$gte" | "$lt" | "$lte" | "$in" | "$nin" | "$all" | "$exists" | "$icontains";
 
 /** A filter without an unknown operator. A call infers Shape, which has only the names, from its argument. */
 export type CheckedFilter<Shape> = Record<string, any> & {
@@ -110,7 +111,7 @@ export type CheckedFilter<Shape> = Record<string, any> & {
     : Condition<Shape[Name]>;
 };
 type Branches<Shapes> = { [Index in keyof Shapes]: CheckedFilter<Shapes[Index]> };
-type Condition<Shape> = unknown extends Shape ? any : CheckedFilter<Shape> | string | number | boolean | null | Date | readonly unknown[];
+type Condition<Shape> = unknown extends Shape ? any : CheckedFilter<Shape> | string | number | boolean | Date | readonly unknown[];
 
 /** A value of an attribute, and the number of entries that have it. An integer beyond 2^53 is rounded. */
 export type Facet = { value: string | number | boolean; count: number };

@@ -838,7 +838,7 @@ stardust_result stardust_batch_write_published_with_attributes(stardust_batch ba
 /*
  * Begins to search the nodes at and beneath a path (docs/reference/queries.md). filter and
  * options are objects as DUST or JSON text, or NULL. A filter is as in
- * "{owner ada, year {$gte 2020}}". The options are
+ * "{owner ada, year {$gte 2020}}", and must not contain null. The options are
  *
  *   where          conditions as a person types them, such as ["year>=2020"]
  *   name, iname, pathPattern

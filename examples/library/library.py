@@ -40,16 +40,16 @@ def upload(db: stardust.Database, source: BinaryIO, owner: str, title: str, due:
     print(path)
 
 
-def checked_user(user: object) -> str:
-    """Returns a user's name. In a filter, None would match every document that lacks the attribute, and a dict could be an operator."""
-    if not isinstance(user, str) or not user:
+def checked_user(user: str) -> str:
+    """Returns a user's name, which must not be empty."""
+    if not user:
         raise ValueError("a user's name is needed")
     return user
 
 
 def readable_by(user: str) -> dict[str, object]:
     """Returns the filter for the documents that a user owns or may read."""
-    name = checked_user(user)
+    name = {"$eq": user}  # so that a dict from a request is no operator
     return {"$or": [{"owner": name}, {"readers": name}]}  # a value matches a list that contains it
 
 
@@ -83,7 +83,7 @@ def search(db: stardust.Database, view: dict[str, object], order: str, page_size
 def discard(db: stardust.Database, owner: str) -> None:
     """Removes all documents of an owner, in one commit."""
     with db.transaction(exclusive=True, message=f"discard all of {owner}") as tx:
-        for document in tx.find("/", {"owner": checked_user(owner)}):
+        for document in tx.find("/", {"owner": {"$eq": owner}}):
             tx.remove(document["path"])
 
 

@@ -254,9 +254,9 @@ class Reader(Owner):
         Args:
             path: Where to search.
             filter: Conditions, which must all hold. A value must equal the attribute, or an element of it.
-                The operators are $ne, $gt, $gte, $lt, $lte, $in, $nin, $all, $exists and $icontains, which finds a part
+                The operators are $eq, $ne, $gt, $gte, $lt, $lte, $in, $nin, $all, $exists and $icontains, which finds a part
                 of a text in any case. $or and $and take a list of filters.
-                None also matches a missing attribute, so check an id before it enters a filter.
+                Put a value from a request under $eq, where a dict is no operator. None is refused; use $exists.
                 A date or a datetime stands for the text that a write stores.
             order_by: An attribute, "$name", "$size" or "$modified", with "-" in front for the reverse order.
                 Without it, the matches are in the order of their paths.

@@ -89,7 +89,7 @@ export interface WriteOptions {
 export type Filter = Record<string, any>;
 
 /** The operators that stand under an attribute's name. Beside the names, $or and $and take an array of filters. */
-export type Operator = '$ne' | '$gt' | '$gte' | '$lt' | '$lte' | '$in' | '$nin' | '$all' | '$exists' | '$icontains';
+export type Operator = '$eq' | '$ne' | '$gt' | '$gte' | '$lt' | '$lte' | '$in' | '$nin' | '$all' | '$exists' | '$icontains';
 
 /** A filter without an unknown operator. A call infers Shape, which has only the names, from its argument. */
 export type CheckedFilter<Shape> = Record<string, any> & {
@@ -101,7 +101,7 @@ export type CheckedFilter<Shape> = Record<string, any> & {
     : Condition<Shape[Name]>;
 };
 type Branches<Shapes> = { [Index in keyof Shapes]: CheckedFilter<Shapes[Index]> };
-type Condition<Shape> = unknown extends Shape ? any : CheckedFilter<Shape> | string | number | boolean | null | Date | readonly unknown[];
+type Condition<Shape> = unknown extends Shape ? any : CheckedFilter<Shape> | string | number | boolean | Date | readonly unknown[];
 
 export interface FindOptions {
   /** Conditions as a person types them, such as 'year>=2020'. */
@@ -486,9 +486,11 @@ function finite(name: string, value: unknown): unknown {
   return value;
 }
 
-// JSON would leave out an undefined member, and so widen a filter.
+// JSON would leave out a member that is undefined, a function or a symbol, and so widen a filter.
 function defined(name: string, value: unknown): unknown {
-  if (value === undefined) throw new TypeError(`${name}: a filter cannot have undefined`);
+  if (['undefined', 'function', 'symbol'].includes(typeof value)) {
+    throw new TypeError(`${name}: a filter cannot have ${typeof value} values; { $exists: false } finds a missing attribute`);
+  }
   return finite(name, value);
 }
 

@@ -53,6 +53,8 @@ assert.deepEqual((await stardust.conditions('a', 'year > 2020')).attributes, ['y
 assert.equal((await stardust.tally(['a'])).directories, 1);
 assert.equal((await stardust.suggestions('a', 'pa'))[0]?.text, 'labels="paid"');
 await assert.rejects(stardust.find('a', { year: undefined }).next(), TypeError);
+await assert.rejects(stardust.count('a', { year: { $eq: () => 2026 } }), TypeError);
+await assert.rejects(stardust.count('a', { year: { $eq: null } }), /\$exists/);
 await assert.rejects(stardust.remove('a/b'), problem('not_empty'));
 await stardust.remove('a/b', { recursive: true });
 assert.equal((await stardust.history('a/ü b?.txt')).length, 2);

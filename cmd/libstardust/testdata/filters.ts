@@ -7,8 +7,8 @@ interface View { owner: string; year?: Range | number; $or?: View[] }
 export async function accepted<Value, Whole extends Record<string, unknown>>(
   db: Reader, view: View, loose: Record<string, unknown>, named: Filter, wide: unknown, typed: string | string[] | undefined, value: Value, whole: Whole,
 ) {
-  db.find("/", { $or: [{ owner: "ada" }, { readers: { $in: ["ada", null] } }], archived: { $ne: true }, due: { $lt: new Date() } });
-  db.find("/", { labels: { $all: ["a"], $nin: ["b"] }, scan: { dpi: { $exists: true } }, pair: [1, 2], album: null, taken: new Date() } as const);
+  db.find("/", { $or: [{ owner: "ada" }, { readers: { $in: ["ada", "bob"] } }], archived: { $ne: true }, due: { $lt: new Date() } });
+  db.find("/", { labels: { $all: ["a"], $nin: ["b"] }, scan: { dpi: { $exists: true } }, pair: [1, 2], album: { $eq: wide }, taken: new Date() } as const);
   db.find("/", { $and: [view, loose], $or: ["a", "b"].map((owner) => ({ owner })) });
   db.find("/", wide ? { owner: "ada" } : { year: wide ? 1 : { $gt: 1 } });
   db.find("/", { title: { $icontains: "gar" } });
@@ -35,6 +35,8 @@ export function refused(db: Reader) {
   db.count("/", { $or: [{ year: 1 }, { year: { $gtee: 1 } }] });
   // @ts-expect-error an unknown operator beside the names
   db.facets("labels", "/", { $not: { year: 1 } });
+  // @ts-expect-error null is refused
+  db.find("/", { owner: null });
   // @ts-expect-error $nin takes an array
   db.find("/", { owner: { $nin: "ada" } });
   // @ts-expect-error $or takes an array

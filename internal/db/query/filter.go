@@ -25,7 +25,7 @@ type condition struct {
 // accepted element.
 type test struct {
 	scalars valuekey.Set // the keys of the accepted numbers, texts, booleans and null
-	arrays  []dust.Value // an array is accepted if it equals one of these
+	wholes  []dust.Value // an array or an object is accepted if it equals one of these
 	objects []filter     // an object is accepted if one of these filters holds for it
 	// acceptsMemberless is true if one of the filters in objects asks only for members to be missing. A value that has no
 	// members then passes too.
@@ -88,12 +88,13 @@ func (t *test) passes(value dust.Value, long *longArray, exists bool) bool {
 
 // accepts reports whether the test accepts a value itself, without regard to an array's elements.
 func (t *test) accepts(value dust.Value) bool {
+	equalsValue := func(whole dust.Value) bool { return equal(whole, value) }
 	if value.Kind() == dust.Object {
-		return oneHolds(t.objects, &subject{object: value})
+		return oneHolds(t.objects, &subject{object: value}) || slices.ContainsFunc(t.wholes, equalsValue)
 	}
 	if value.Kind() == dust.Array {
 		isEmpty := len(value.Items()) == 0
-		return isEmpty && t.acceptsMemberless || slices.ContainsFunc(t.arrays, func(array dust.Value) bool { return equal(array, value) })
+		return isEmpty && t.acceptsMemberless || slices.ContainsFunc(t.wholes, equalsValue)
 	}
 	text, isText := value.Text()
 	if t.part != nil {
@@ -161,7 +162,7 @@ func (t *test) keys(passes bool) valuekey.Set {
 		return valuekey.Union(append(t.scalars.Complement(), textsWithADigitFirst())...)
 	case !isAccepted:
 		return t.scalars.Complement()
-	case len(t.objects) > 0:
+	case len(t.objects)+len(t.wholes) > 0:
 		return append(t.possibleScalars(), valuekey.Arrays(), valuekey.Objects())
 	}
 	return append(t.possibleScalars(), valuekey.Arrays())

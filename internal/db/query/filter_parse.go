@@ -64,10 +64,10 @@ func isOperator(name string) bool { return strings.HasPrefix(name, "$") }
 func joinsFilters(operator string) bool { return operator == "$or" || operator == "$and" }
 
 // valueOperators lists the operators that stand under a name.
-const valueOperators = "$gt, $gte, $lt, $lte, $ne, $in, $nin, $all, $exists, $icontains"
+const valueOperators = "$eq, $gt, $gte, $lt, $lte, $ne, $in, $nin, $all, $exists, $icontains"
 
 func unknownOperator(name string) error {
-	return invalid("the operator %s is unknown; there are only %s, $or and $and, and a plain value for equality", tree.Quote(name), valueOperators)
+	return invalid("the operator %s is unknown; there are only %s, $or and $and", tree.Quote(name), valueOperators)
 }
 
 // misplacedOperator returns the error for an operator where a member's name is expected.
@@ -108,6 +108,12 @@ func parseOperator(name string, operand dust.Value) (_ []test, err error) {
 			return nil, invalid("%s takes a number or text, not %v", name, operand.Kind())
 		}
 		t.scalars = keysBeyond(key, strings.HasPrefix(name, "$gt"), strings.HasSuffix(name, "e"))
+	case "$eq":
+		if valuekey.Scalars().Contains(tree.ValueKey(operand)) {
+			t.scalars = valuekey.Set{valuekey.Only(tree.ValueKey(operand))}
+		} else {
+			t.wholes = []dust.Value{operand}
+		}
 	case "$ne":
 		t, err = equalsAny(operand)
 	case "$in", "$nin":
@@ -166,7 +172,7 @@ func equalsAny(values ...dust.Value) (test, error) {
 	for _, value := range values {
 		switch value.Kind() { //nolint:exhaustive // all other kinds are scalars
 		case dust.Array:
-			t.arrays = append(t.arrays, value)
+			t.wholes = append(t.wholes, value)
 		case dust.Object:
 			members, err := parseFilter(value)
 			if err != nil {
@@ -179,8 +185,27 @@ func equalsAny(values ...dust.Value) (test, error) {
 		}
 	}
 	t.scalars = valuekey.Union(scalars...)
-	t.acceptsMissing = t.acceptsMemberless || t.scalars.Contains(valuekey.Null) // writing null removes an attribute
+	t.acceptsMissing = t.acceptsMemberless
 	return t, nil
+}
+
+// refuseNull refuses a document that has null at any depth. A program puts null there by mistake, as with the id of a
+// user who has not logged in, and any meaning of null would show that user files.
+func refuseNull(document dust.Value) error {
+	if document.Kind() == dust.Null {
+		return invalid(`null is no value to compare with; {"$exists": false} finds the files that lack an attribute, and {"$exists": true} those that have it`)
+	}
+	for _, item := range document.Items() {
+		if err := refuseNull(item); err != nil {
+			return err
+		}
+	}
+	for _, m := range document.Members() {
+		if err := refuseNull(m.Value); err != nil {
+			return tree.Within(tree.Quote(m.Name), err)
+		}
+	}
+	return nil
 }
 
 // countValues returns how many values a document consists of, including itself.

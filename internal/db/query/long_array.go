@@ -72,7 +72,7 @@ func (a *longArray) sort() {
 
 // hasAccepted reports whether a test accepts one of the elements.
 func (a *longArray) hasAccepted(t *test) bool {
-	a.comparisons += 1 + len(t.arrays) + len(t.objects)
+	a.comparisons += 1 + len(t.wholes) + len(t.objects)
 	var demands []valuekey.Set
 	if a.comparisons >= minSortedElements {
 		demands = t.termsOfAccepted(valuekey.Place{})

@@ -67,8 +67,10 @@ func comparisonsOfDocument(document dust.Value) (all []Comparison) {
 		}
 		for _, operator := range m.Value.Members() {
 			switch operator.Name {
-			case "$ne":
-				values = append(values, operator.Value)
+			case "$eq", "$ne":
+				if operator.Name == "$ne" || operator.Value.Kind() != dust.Object { // alone, an object would be a filter
+					values = append(values, operator.Value)
+				}
 			case "$in", "$nin", "$all":
 				values = append(values, operator.Value.Items()...)
 			}

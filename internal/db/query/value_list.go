@@ -98,9 +98,9 @@ func (t *test) termsOfAccepted(place valuekey.Place) []valuekey.Set {
 	for _, keys := range t.possibleScalars() {
 		oneOf = append(oneOf, place.TermsOf(keys))
 	}
-	for _, array := range t.arrays {
+	for _, array := range t.wholes {
 		scalar := slices.IndexFunc(array.Items(), func(item dust.Value) bool { return valuekey.Scalars().Contains(tree.ValueKey(item)) })
-		if scalar < 0 {
+		if scalar < 0 { // as in every object
 			return nil
 		}
 		oneOf = append(oneOf, place.TermsOf(valuekey.Only(tree.ValueKey(array.Items()[scalar]))))

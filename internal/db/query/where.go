@@ -57,7 +57,8 @@ func (p *typedParser) parseDocument(document dust.Value) (filter, error) {
 	if err := p.countValues(countValues(document) - 1); err != nil {
 		return filter{}, err
 	}
-	return parseFilter(document)
+	f, err := parseFilter(document)
+	return f, cmp.Or(refuseNull(document), err)
 }
 
 // parse converts a typed condition, or a filter document in JSON or DUST.

@@ -249,7 +249,7 @@ const (
 // suspectSeveralValues suspects a value that is a list of stored values, as in "owner=ada or bob" and "labels!=keep,tax".
 func (p *typedParser) suspectSeveralValues(c typedComparison, asRead test) {
 	values, separator := c.listedValues()
-	if values == nil || asRead.times != nil || len(asRead.arrays)+len(asRead.objects) > 0 {
+	if values == nil || asRead.times != nil || len(asRead.wholes)+len(asRead.objects) > 0 {
 		return
 	}
 	err := valueError(c, "repeat the name for each value, as in owner=ada or owner=bob")

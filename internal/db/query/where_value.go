@@ -48,6 +48,11 @@ func (p *typedParser) convert(c typedComparison) (filter, error) {
 	case errJSON == nil && c.isEquality():
 		t, err = equalsAny(json, dust.NewString(text))
 		err = cmp.Or(err, p.countValues(countValues(json)))
+		if json.Kind() == dust.Null { // a person's word for a missing attribute, as in the patch that removes one
+			t.acceptsMissing = true
+		} else {
+			err = cmp.Or(err, refuseNull(json))
+		}
 	case errJSON == nil && valuekey.Numbers().Contains(tree.ValueKey(json)):
 		t.scalars = c.keys(tree.ValueKey(json))
 	default:
