@@ -4,6 +4,7 @@ import (
 	"iter"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/base/parse"
 	"github.com/stardustdb/stardust/internal/db/query"
 	"github.com/stardustdb/stardust/internal/inside"
 )
@@ -22,7 +23,7 @@ type Filter map[string]any
 // FormatTime returns a time as the bindings for Python and Node store one, such as "2026-05-01T12:00:00.000Z": in UTC,
 // with milliseconds. For the years 0 to 9999, such texts sort as their times do. Use it for attributes and in a
 // [Filter], since a [time.Time] itself is written with its own zone and precision.
-func FormatTime(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z") }
+func FormatTime(t time.Time) string { return t.UTC().Format(parse.StoredTime) }
 
 // MaxFilterValues is the largest number of values, at any depth, in a [Filter] and [FindOptions.Where] together.
 const MaxFilterValues = query.MaxValues

@@ -183,3 +183,35 @@ func TestAPatternMatchesBothSpellingsOfAnAccent(t *testing.T) {
 		}
 	}
 }
+
+func TestTypedConditionsReadNumbersAndDatesThatAreStoredAsText(t *testing.T) {
+	t.Parallel()
+	_, tree := openAt(t, newPath(t), nil)
+	putAll(t, tree, manyFiles(300, func(int) string { return "other 1" })...) // so that the indexes are used
+	putAll(t, tree,
+		"/a", `year "2026", due "15.06.2090", total "1.250,50", zip "01067", seen ["1 May 2026" x], sent "03/04/2026", paid "1,250"`,
+		"/b", `year "999", due "28.02.2019", total "9.5", zip "1067", seen ["2026/4/30"], sent "15.06.90"`,
+		"/c", `year 2026, due "2019-03-01", total 1000, zip 10115, seen "2026-5-1"`,
+		"/d", `year unknown, due "12 crates", total "on request", seen "2026-05"`)
+	for typed, want := range map[string]string{
+		`year>=2026`: "/a /c", `year<2026`: "/b", `year>="2026"`: "/a /b /d", `year>1e3`: "/a /c",
+		`due<2025-01-01`: "/b /c", `due>today`: "/a", `due=2090-06-15`: "/a", `due=2019`: "/b /c", `due!=2019-02 and due!=null`: "/a /c /d",
+		`total>1000`: "/a", `total>9,4`: "/a /b /c", `total=1250.5`: "/a", `total=9,50`: "/b",
+		`zip=1067`: "/b", `zip=01067`: "/a", `zip<2000`: "/a /b",
+		`seen=2026-05-01`: "/a /c /d", `seen<1.5.2026`: "/b", `sent>1980 and sent<2100`: "/a /b", `sent="03/04/2026"`: "/a", `paid>1`: "/a", `paid=7`: "",
+	} {
+		o := &stardust.FindOptions{Where: []string{typed}}
+		found := wantFound(t, tree, nil, o, want)
+		if count, err := tree.Count("/", nil, o); err != nil || count != int64(len(found)) {
+			t.Errorf("%s: counted %d, %v", typed, count, err)
+		}
+	}
+	for typed, says := range map[string]string{
+		`sent=2026-03`: `"/a": a stored text can be read in two ways`, `sent<2000-01-01`: `"/b": a stored text`, `paid>1000`: `"/a": a stored text`,
+		`paid!=1250`: `"/a": a stored text`, `sent<04/03/2026`: "could mean", `total>1,000`: "could mean",
+	} {
+		if _, err := tree.Count("/", nil, &stardust.FindOptions{Where: []string{typed}}); err == nil || !strings.Contains(err.Error(), says) {
+			t.Errorf("%s: %v; want a refusal with %q", typed, err, says)
+		}
+	}
+}

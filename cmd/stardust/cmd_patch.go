@@ -10,7 +10,6 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
-	"github.com/stardustdb/stardust/internal/base/parse"
 )
 
 // maxPatch bounds the text of a patch, in bytes.
@@ -25,7 +24,9 @@ func newPatchCommand(e *env) *cobra.Command {
 print all of them: null removes a member, objects merge, anything else replaces.
 
 PATCH is an object in JSON or DUST, or NAME=VALUE pairs as find --where takes them.
-In a pair, a value such as 2026, true or null is JSON, and other values are text.
+In a pair, a value such as 2026, true or null is JSON. A number such as 1.250,50 and a
+date such as 31.12.2026 are stored as 1250.5 and 2026-12-31. An ambiguous one, such as
+03/04/2026, is refused. Other values are text, and so is a value in double quotes.
 Put double quotes around a name that has spaces. - reads PATCH from standard input.`,
 		Example: `  stardust patch notes.stardust todo.txt 'owner=ada year=2026'
   stardust patch notes.stardust todo.txt '{owner ada tags [home urgent]}'
@@ -63,11 +64,8 @@ func readPatch(ctx context.Context, e *env, text string) (*stardust.Document, er
 		}
 		text = string(data)
 	}
-	decoded, err := parse.Text([]byte(text))
-	if err != nil {
-		return nil, ui.About("the patch", err)
-	}
-	return parseAttributes(e, decoded)
+	patch, err := parseAttributes(text)
+	return patch, ui.About("the patch", err)
 }
 
 func patchNode(ctx context.Context, s *open.Session, e *env, path string, patch *stardust.Document, expected int64) error {

@@ -110,9 +110,9 @@ func solePushTarget(db *stardust.DB, file string) (open.Remote, error) {
 
 // pushCommand holds the flags and state of the push command.
 type pushCommand struct {
-	env   *env
-	at    int64 // zero means the latest
-	json  bool
+	env  *env
+	at   int64 // zero means the latest
+	json bool
 	// toOrigin says that nobody named the remote, so the remote must have the database already.
 	toOrigin bool
 	// remoteName is the name under which the file records the remote.

@@ -38,7 +38,7 @@ type putFlags struct {
 	symlinks bool // symbolic links are stored, not followed
 	command  bool // what follows "--" is a command; its output is stored
 
-	attributesText string
+	attributesText []string
 	attributes     *stardust.Document // nil without --attributes
 }
 
@@ -70,7 +70,7 @@ closed too. To store an empty file, redirect with </dev/null.`,
 		Args:    requireArguments(2, -1),
 		GroupID: groupTransfer,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			err := p.parseAttributes(e)
+			err := p.parseAttributes()
 			if err != nil {
 				return ui.Usagef("--attributes: %s", ui.Explain(err))
 			}
@@ -91,7 +91,7 @@ closed too. To store an empty file, redirect with </dev/null.`,
 	cmd.Flags().BoolVar(&p.keep, "keep", false, "refuse to replace an existing file")
 	cmd.Flags().BoolVar(&p.command, "from-command", false, "store the output of the command after --, unless it fails")
 	cmd.Flags().BoolVar(&p.symlinks, "no-dereference", false, "store symbolic links as links instead of following them")
-	cmd.Flags().StringVar(&p.attributesText, "attributes", "", "set these attributes in the same commit, as NAME=VALUE pairs or an object in JSON or DUST (see stardust patch)")
+	cmd.Flags().StringArrayVar(&p.attributesText, "attributes", nil, "set these attributes in the same commit, as NAME=VALUE pairs or an object in JSON or DUST (see stardust patch); may be repeated")
 	addPreserveFlag(cmd, &p.preserve, "store")
 	p.job.addFlags(cmd)
 	addJSONFlag(cmd, &p.json)
@@ -99,11 +99,11 @@ closed too. To store an empty file, redirect with </dev/null.`,
 }
 
 // parseAttributes sets p.attributes from the flag.
-func (p *putFlags) parseAttributes(e *env) (err error) {
-	if p.attributesText == "" {
+func (p *putFlags) parseAttributes() (err error) {
+	if strings.Join(p.attributesText, "") == "" {
 		return nil
 	}
-	p.attributes, err = parseAttributes(e, []byte(p.attributesText))
+	p.attributes, err = parseAttributes(p.attributesText...)
 	return err
 }
 

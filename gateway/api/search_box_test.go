@@ -162,7 +162,7 @@ func TestTheBoxNamesEachComparisonThatNoFileMeets(t *testing.T) {
 		`labels!=keep`: `[labels!=keep] [] []`, `due!=2026-05`: `[due!=2026-05] [] []`, `lables!=keep`: `[lables!=keep] [] []`,
 		`labels!=Keep labels!=old paid!='true'`:     `[labels!=Keep labels!=old paid!='true'] [] [{labels = Keep} {paid = 'true'}]`,
 		`labels=tax or labels=keep or labels=tax`:   `[labels=tax or labels=keep or labels=tax] [] [{labels = tax}]`,
-		`pages>9 due<2020`:                          `[pages>9 due<2020] [] [{pages > 9} {due < 2020}]`,
+		`pages>9 pages>12 due<2020`:                 `[pages>9 pages>12 due<2020] [] [{pages > 12} {due < 2020}]`,
 		`{"$or":[{"labels":{"$nin":["old","X"]}}]}`: `[{"$or":[{"labels":{"$nin":["old","X"]}}]}] [] [{labels = "X"}]`,
 		// Words are one value if the account can see that value anywhere, or if they make no sense apart.
 		`labels!=to do`: `[labels!=to do] [] [{labels = to do}]`, `labels!=my documents`: `[labels!=my] [documents] [{labels = my}]`,

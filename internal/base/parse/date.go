@@ -9,7 +9,7 @@ import (
 )
 
 // yearLast matches a date in which day and month may have either order.
-const yearLast = `^(\d\d?)[-/](\d\d?)[-/](\d{4})$`
+var yearLast = regexp.MustCompile(`^(\d\d?)[-/](\d\d?)[-/](\d{4})$`)
 
 // readDate returns the midnight, in UTC, that begins a date. The text is in lower case.
 func readDate(text string, now time.Time) (time.Time, error) {
@@ -20,7 +20,7 @@ func readDate(text string, now time.Time) (time.Time, error) {
 	case "yesterday":
 		return today.AddDate(0, 0, -1), nil
 	}
-	if m := regexp.MustCompile(yearLast).FindStringSubmatch(text); m != nil {
+	if m := yearLast.FindStringSubmatch(text); m != nil {
 		return eitherOrder(m[1], m[2], m[3])
 	}
 	text = tidy(strings.ReplaceAll(text, ",", " "))

@@ -1,6 +1,9 @@
 package parse
 
-import "strings"
+import (
+	"regexp"
+	"strings"
+)
 
 const (
 	// url matches the beginning of a URL with a host.
@@ -26,3 +29,5 @@ func LocalPath(text string) error {
 	}
 	return nil
 }
+
+func matches(pattern, text string) bool { return regexp.MustCompile(pattern).MatchString(text) }

@@ -19,16 +19,15 @@ var (
 	errTooLong  = errors.New("is too long")
 )
 
-const (
+// Queries read many stored texts, so these patterns are compiled once.
+var (
 	// numeral matches digits with whatever may group them or start a fraction.
-	numeral = `^(?:\d+(?:[.,_'’]\d+| \d{3}\b)*\.?|\.\d+)`
+	numeral = regexp.MustCompile(`^(?:\d+(?:[.,_'’]\d+| \d{3}\b)*\.?|\.\d+)`)
 	// thousands matches a numeral whose one separator may group digits or start a fraction.
-	thousands = `^[1-9]\d{0,2}[.,]\d{3}$`
+	thousands = regexp.MustCompile(`^[1-9]\d{0,2}[.,]\d{3}$`)
 	// grouped matches groups of three digits, or of two and three as in India.
-	grouped = `^\d{1,3}(?:(?:\D\d{2,3})*\D\d{3})$`
+	grouped = regexp.MustCompile(`^\d{1,3}(?:(?:\D\d{2,3})*\D\d{3})$`)
 )
-
-func matches(pattern, text string) bool { return regexp.MustCompile(pattern).MatchString(text) }
 
 // tidy removes what copying and pasting adds to a value: marks and unusual spaces.
 func tidy(text string) string {
@@ -37,14 +36,14 @@ func tidy(text string) string {
 
 // cutNumeral splits a text after the numeral that it begins with, which may be empty.
 func cutNumeral(text string) (digits, rest string) {
-	digits = regexp.MustCompile(numeral).FindString(text)
+	digits = numeral.FindString(text)
 	return digits, strings.TrimPrefix(text[len(digits):], " ")
 }
 
 // number returns the value of a numeral. A lone point starts a fraction, and so does a lone
 // comma, unless it may as well group thousands.
 func number(digits string) (*big.Rat, error) {
-	if matches(thousands, digits) && strings.Contains(digits, ",") {
+	if thousands.MatchString(digits) && strings.Contains(digits, ",") {
 		return nil, thousandsError(digits)
 	}
 	whole, fraction := digits, ""
@@ -65,7 +64,7 @@ func number(digits string) (*big.Rat, error) {
 // wellGrouped reports whether one kind of separator divides the digits into thousands.
 func wellGrouped(whole string) bool {
 	separators := strings.FieldsFunc(whole, isDigit)
-	return matches(grouped, whole) && len(slices.Compact(separators)) == 1
+	return grouped.MatchString(whole) && len(slices.Compact(separators)) == 1
 }
 
 func thousandsError(digits string) error {
@@ -148,7 +147,7 @@ func Number(text string) (string, error) {
 
 // count returns the value of a numeral that counts things, which have no fractions.
 func count(digits string) (int64, error) {
-	if matches(thousands, digits) {
+	if thousands.MatchString(digits) {
 		return 0, thousandsError(digits)
 	}
 	value, err := number(digits)

@@ -15,12 +15,12 @@ const TimeExamples = `2026-12-26, "2026-12-26 14:30:05", 2026-12-26T14:30:05Z, y
 var ErrTime = errors.New("is not a time such as " + TimeExamples)
 
 // clock matches a text in lower case around a time of day.
-const clock = `^(?:(?P<date>.*?)(?:,? at |[ t_]))??` +
+var clock = regexp.MustCompile(`^(?:(?P<date>.*?)(?:,? at |[ t_]))??` +
 	`(?P<hour>\d\d?):(?P<minute>\d\d)(?::(?P<second>\d\d)(?:[.,](?P<fraction>\d{1,9}))?)?(?: ?(?P<half>[ap])m)?` +
 	`(?: ?(?P<zone>[a-z]{1,5}))?` +
 	`(?: (?P<year>\d{4}))?` + // where date(1) and git print it
 	// In a URL, a plus sign that was not escaped arrives as a space.
-	`(?:(?: ?(?P<sign>[-+])| )(?P<east>\d\d):?(?P<eastMinutes>\d\d)?(?: \(?[a-z]{1,5}\)?)?)?$`
+	`(?:(?: ?(?P<sign>[-+])| )(?P<east>\d\d):?(?P<eastMinutes>\d\d)?(?: \(?[a-z]{1,5}\)?)?)?$`)
 
 // Time reads a point in time, and returns the last instant of what is named: of a month, a
 // day, a minute, a second or a second's last digit. It takes
@@ -77,15 +77,14 @@ func TimeSpan(text string, now time.Time) (first, last time.Time, err error) {
 
 // matchClock returns a function that gives the groups of the pattern clock in a text, or nil if that does not match.
 func matchClock(text string) (part func(string) string) {
-	if !strings.Contains(text, ":") { // compiling the pattern takes as long as a small query
+	if !strings.Contains(text, ":") { // which is much faster than the pattern
 		return nil
 	}
-	pattern := regexp.MustCompile(clock)
-	m := pattern.FindStringSubmatch(text)
+	m := clock.FindStringSubmatch(text)
 	if m == nil {
 		return nil
 	}
-	return func(name string) string { return m[pattern.SubexpIndex(name)] }
+	return func(name string) string { return m[clock.SubexpIndex(name)] }
 }
 
 // clockPrecision returns the unit of the last digit of what the pattern clock matched; part returns its groups.

@@ -2,39 +2,53 @@ package query
 
 import (
 	"cmp"
+	"encoding/json"
+	"regexp"
+	"slices"
 	"strings"
+	"time"
+	"unicode/utf8"
 
 	"github.com/stardustdb/stardust/internal/base/dust"
+	"github.com/stardustdb/stardust/internal/base/parse"
 	"github.com/stardustdb/stardust/internal/db/tree"
 )
 
-// ParseAssignments returns the attributes that a typed condition such as "owner=ada year=2026" describes, as an object.
-// That condition finds a node with those attributes. A value is JSON if it can be read as JSON, and otherwise text. A name
-// that is given several times gets an array. It refuses "or", every sign but "=", and an unquoted name with spaces.
-func ParseAssignments(typed string) (dust.Value, error) {
-	whole, err := cutName(strings.TrimSpace(typed), "")
-	if err != nil {
-		return dust.Value{}, err
-	}
-	parts, err := whole.split()
-	if err != nil || len(parts) > MaxValues {
-		return dust.Value{}, cmp.Or(err, invalid("there are more than %d pairs; write them as JSON", MaxValues))
-	}
+// Attributes are typed as a document in JSON or DUST, or as the pairs NAME=VALUE of a typed condition. A word of DUST may
+// contain "=", so some texts are both: as DUST, "owner=ada year=2026" gives the name "owner=ada" the value "year=2026".
+// A text that begins with a pair is therefore read as pairs, and a document that looks like pairs is refused.
+
+var (
+	// beginsWithPair matches a first name, which is quoted or a single word, and its "=".
+	beginsWithPair = regexp.MustCompile(`^("(\\.|[^"\\])*"|'[^']*'|[“„‘][^“”’]*[“”’]|[^\s"=:{\[]+)[\s\pZ]*=([^=]|$)`)
+	doubleQuoted   = regexp.MustCompile(`"(\\.|[^"\\])*"`)
+	// signWithinWord matches an "=" other than those that end a word, as in base64.
+	signWithinWord = regexp.MustCompile(`=[^=\s,\]}]|\s=`)
+)
+
+// ParseAttributes returns the attributes that some texts describe together, as an object. Each text is a document in
+// JSON or DUST, or pairs such as "owner=ada year=2026". As a typed condition, those pairs find a node with the attributes.
+// zone is that of a typed time without an offset.
+//
+// A name that several pairs have gets an array. It refuses a name that a document shares with another text, "or",
+// every sign but "=", an unquoted name with spaces, and a value that is ambiguous. All errors are about the texts.
+func ParseAttributes(texts []string, zone *time.Location) (dust.Value, error) {
 	var names []string
 	values := make(map[string][]dust.Value)
-	for _, part := range parts {
-		name, isQuoted := withoutQuotes(part.name)
-		if !isQuoted && firstWord(name) != name { // as in "title=War and Peace year=1869"
-			return dust.Value{}, invalid("%s could be a name, or begin with the end of a value; put double quotes around the one that has spaces", tree.Quote(name))
-		}
-		value, err := part.assignedValue()
+	inDocument := make(map[string]bool)
+	for _, text := range texts {
+		members, isDocument, err := membersOf(text, zone)
 		if err != nil {
 			return dust.Value{}, err
 		}
-		if values[name] == nil {
-			names = append(names, name)
+		for _, m := range members {
+			if values[m.Name] == nil {
+				names, inDocument[m.Name] = append(names, m.Name), isDocument
+			} else if isDocument || inDocument[m.Name] {
+				return dust.Value{}, invalid("%s is given twice; give it once, with an array if it has several values", tree.Quote(m.Name))
+			}
+			values[m.Name] = append(values[m.Name], m.Value)
 		}
-		values[name] = append(values[name], value)
 	}
 	members := make([]dust.Member, len(names))
 	for i, name := range names {
@@ -46,17 +60,90 @@ func ParseAssignments(typed string) (dust.Value, error) {
 	return dust.NewObject(members...), nil
 }
 
-// assignedValue returns the value that a comparison gives its name.
-func (c *typedComparison) assignedValue() (dust.Value, error) {
-	json, errJSON := dust.Parse([]byte(c.value), dust.JSON)
+// membersOf returns the names and values of one text. Only pairs may repeat a name.
+func membersOf(text string, zone *time.Location) (_ []dust.Member, isDocument bool, err error) {
+	inner, hasBraces := withoutBraces(text)
+	inner = withoutComments(inner)
+	if beginsWithPair.MatchString(inner) && utf8.ValidString(text) && !json.Valid([]byte(text)) {
+		members, err := parsePairs(inner, zone)
+		return members, false, err
+	}
+	document, err := dust.Parse([]byte(text), dust.DUST)
+	unquoted := doubleQuoted.ReplaceAllString(text, `""`)
+	namesPair := func(m dust.Member) bool { return strings.Contains(m.Name, "=") && strings.Contains(unquoted, m.Name) }
+	const advice = `write NAME=VALUE with double quotes around a name that has spaces, as in "due date"=soon, or write JSON`
+	switch {
+	case err != nil && !hasBraces && strings.Contains(unquoted, "="):
+		return nil, false, invalid("this is neither pairs nor DUST (%v); %s", err, advice)
+	case err != nil:
+		return nil, false, invalid("%v", err)
+	case document.Kind() != dust.Object:
+		return nil, false, invalid("this is %v, and attributes are an object or NAME=VALUE pairs", document.Kind())
+	case slices.ContainsFunc(document.Members(), namesPair), !hasBraces && signWithinWord.MatchString(unquoted):
+		return nil, false, invalid("this could be pairs, or the DUST for %.200s; %s", dust.AppendJSON(nil, document), advice)
+	}
+	return document.Members(), true, nil
+}
+
+// withoutBraces returns a text without the braces and white space around it.
+func withoutBraces(text string) (inner string, hasBraces bool) {
+	text = strings.TrimSpace(text)
+	if strings.HasPrefix(text, "{") && strings.HasSuffix(text, "}") {
+		return strings.TrimSpace(text[1 : len(text)-1]), true
+	}
+	return text, false
+}
+
+// parsePairs returns the name and the value of each pair in a text.
+func parsePairs(text string, zone *time.Location) (members []dust.Member, _ error) {
+	whole, err := cutName(text, "")
+	if err != nil {
+		return nil, err
+	}
+	parts, err := whole.split()
+	if err != nil || len(parts) > MaxValues {
+		return nil, cmp.Or(err, invalid("there are more than %d pairs; write them as JSON", MaxValues))
+	}
+	for _, part := range parts {
+		name, isQuoted := withoutQuotes(part.name)
+		if !isQuoted && firstWord(name) != name { // as in "title=War and Peace year=1869"
+			return nil, invalid("%s could be a name, or begin with the end of a value; put double quotes around the one that has spaces", tree.Quote(name))
+		}
+		value, err := part.assignedValue(zone)
+		if err != nil {
+			return nil, err
+		}
+		members = append(members, dust.Member{Name: name, Value: value})
+	}
+	return members, nil
+}
+
+// assignedValue returns the value that a comparison gives its name. Scripts write JSON, so 2.718 is never thousands.
+func (c *typedComparison) assignedValue(zone *time.Location) (dust.Value, error) {
+	asJSON, errJSON := dust.Parse([]byte(c.value), dust.JSON)
 	text, isQuoted := withoutQuotes(c.value)
+	name := tree.Quote(c.name)
+	const orQuote = "put double quotes around it if you mean the text"
 	switch {
 	case c.sign != "=" || c.followsOr:
-		return dust.Value{}, invalid(`%s: an attribute is set with NAME=VALUE; put double quotes around a value that contains "or", < or >`, tree.Quote(c.name))
+		return dust.Value{}, invalid(`%s: an attribute is set with NAME=VALUE; put double quotes around a value that contains "or", < or >`, name)
+	case c.value == "" && c.adjoinsNext && c.hasSpaceBeforeSign: // as in "query = a=b"
+		return dust.Value{}, invalid(`the value of %s is empty, or contains "="; write it in double quotes`, name)
 	case errJSON == nil:
-		return json, nil
-	case !isQuoted && strings.IndexAny(c.value, `"[{`) == 0:
-		return dust.Value{}, invalid("the value of %s is not JSON: %v; put double quotes around it if you mean the text", tree.Quote(c.name), errJSON)
+		return asJSON, nil
+	case isQuoted:
+		return dust.NewString(text), nil
+	case strings.IndexAny(text, `"[{`) == 0:
+		return dust.Value{}, invalid("the value of %s is not JSON: %v; %s", name, errJSON, orQuote)
+	case slices.Contains(strings.Fields(text), "#") && text != "#":
+		return dust.Value{}, invalid("the value of %s may end with a comment, which needs a line of its own; %s", name, orQuote)
 	}
-	return dust.NewString(text), nil
+	stored, kind, err := parse.Value(text, zone)
+	if err != nil {
+		return dust.Value{}, invalid("the value %s of %s %v; %s", tree.Quote(text), name, err, orQuote)
+	}
+	if kind == parse.KindNumber {
+		return dust.Parse([]byte(stored), dust.JSON)
+	}
+	return dust.NewString(stored), nil
 }

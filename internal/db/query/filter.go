@@ -32,8 +32,10 @@ type test struct {
 	acceptsMemberless bool
 	acceptsAny        bool // every value passes
 	acceptsMissing    bool // the test passes if there is no value
-	// times, if not nil, decides instead of scalars on the texts that are dates or times.
-	times *timeRange
+	// times and numbers, if not nil, decide instead of scalars on the texts that are written like a time or a number.
+	times   *timeRange
+	numbers *numberRange
+	unclear unclearRule
 	// part, if not nil, accepts the texts that contain it. The test then accepts nothing else.
 	part      *spelling.Part
 	isNegated bool // the test passes if it otherwise would not
@@ -100,10 +102,9 @@ func (t *test) accepts(value dust.Value) bool {
 	if t.part != nil {
 		return isText && t.part.IsIn(text)
 	}
-	if t.times != nil {
-		isTime, isWithin := t.times.contains(text)
-		if isTime {
-			return isWithin
+	if isText && t.readsTexts() {
+		if readings, accepted := t.read(text); readings > 0 {
+			return t.acceptsReadings(readings, accepted)
 		}
 	}
 	if isText { // this key needs no allocation
@@ -131,7 +132,7 @@ func (c *condition) needsValue() bool { return !c.holds(dust.Value{}, false) }
 
 // examinesTexts reports whether a text must be read to tell if it meets the condition, since no range of keys says so.
 func (c *condition) examinesTexts() bool {
-	return slices.ContainsFunc(c.tests, func(t test) bool { return t.times != nil || t.part != nil })
+	return slices.ContainsFunc(c.tests, func(t test) bool { return t.readsTexts() || t.part != nil })
 }
 
 // keys returns a set that has the key of every value for which the condition's result is holds. The set has no other
@@ -158,8 +159,8 @@ func (t *test) keys(passes bool) valuekey.Set {
 		return valuekey.Set{valuekey.All()}
 	case acceptsAllScalars:
 		return valuekey.Set{valuekey.Arrays(), valuekey.Objects()}
-	case !isAccepted && t.times != nil:
-		return valuekey.Union(append(t.scalars.Complement(), textsWithADigitFirst())...)
+	case !isAccepted && t.readsTexts():
+		return valuekey.Union(append(t.scalars.Complement(), valuekey.Texts())...)
 	case !isAccepted:
 		return t.scalars.Complement()
 	case len(t.objects)+len(t.wholes) > 0:
@@ -173,10 +174,10 @@ func (t *test) possibleScalars() valuekey.Set {
 	if t.part != nil {
 		return valuekey.Set{valuekey.Texts()}
 	}
-	if t.times == nil {
+	if !t.readsTexts() {
 		return slices.Clip(t.scalars)
 	}
-	return valuekey.Union(append(slices.Clip(t.scalars), t.times.keys())...)
+	return valuekey.Union(append(slices.Clip(t.scalars), t.keysOfReadTexts()...)...)
 }
 
 func (t *test) acceptKeys(keys ...valuekey.Range) {

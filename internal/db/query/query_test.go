@@ -62,7 +62,7 @@ func TestManyTestsOnALongArrayGiveTheAnswersOfEachAlone(t *testing.T) {
 	values := []string{"%d", "%d.0", `"a text that is longer than a term %d"`, "[%d]", "[[%d]]", "{a %d}", "{a [1 %d] b 1}"}
 	for range 50 {
 		array, _ := dust.Parse([]byte("["+some(40, values...)+"]"), dust.DUST)
-		wanted := some(40, append(values, "{a {$gt %d} b 1}", "{a {$ne %d}}", "{c null a %d}")...)
+		wanted := some(40, append(values, "{a {$gt %d} b 1}", "{a {$ne %d}}", "{c {$exists false} a %d}")...)
 		document, _ := dust.Parse([]byte("{x {$all ["+wanted+"]}}"), dust.DUST)
 		tests := newOrRefused(t, document, Options{}).filter.conditions[0].tests
 		long := asLongArray(array)

@@ -14,6 +14,7 @@ type trial struct {
 	suspicions []suspicion // those that are undecided
 	confirmed  int         // how many clues have confirmed the first suspicion
 	probe      *Search     // the search for the next clue, if that has taken more than a page
+	named      string      // the path of the node that the first suspicion's error names, if any
 }
 
 // tryPage continues the trial for a bounded time, and reports whether it has ended every suspicion. It returns the error
@@ -23,6 +24,9 @@ func (s *Search) tryPage(t *Tree) (isAcquitted bool, err error) {
 	for len(r.suspicions) > 0 {
 		suspected := &r.suspicions[0]
 		if r.confirmed == len(suspected.clues) {
+			if r.named != "" {
+				return false, tree.Within(tree.Quote(r.named), suspected.err)
+			}
 			return false, suspected.err
 		}
 		c := &suspected.clues[r.confirmed]
@@ -34,7 +38,10 @@ func (s *Search) tryPage(t *Tree) (isAcquitted bool, err error) {
 		}
 		withoutAnswers := *t // an answer's key lacks the clue
 		withoutAnswers.answers = nil
-		_, err = r.probe.NextPage(&withoutAnswers)
+		found, err := r.probe.NextPage(&withoutAnswers)
+		if len(found) > 0 && c.isNamed {
+			r.named = found[0].Path
+		}
 		if err != nil || !r.probe.Done() {
 			return false, err
 		}
@@ -42,7 +49,7 @@ func (s *Search) tryPage(t *Tree) (isAcquitted bool, err error) {
 		r.probe = nil
 		r.confirmed++
 		if isFound == c.isAlibi {
-			r.suspicions, r.confirmed = r.suspicions[1:], 0
+			r.suspicions, r.confirmed, r.named = r.suspicions[1:], 0, ""
 		}
 	}
 	return true, nil

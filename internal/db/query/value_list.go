@@ -287,7 +287,7 @@ func (l *valueList) readKeyed(t *Tree, keys valuekey.Range, add func(entity int6
 	case l.like != "": // SQLite passes over the other texts several times faster
 		t.work += l.keyed
 		return t.tables.KeyedTexts(l.name, keys, l.like, examine)
-	case !l.examinesTexts:
+	case !l.examinesTexts, keys.To <= valuekey.Texts().From:
 		return t.tables.EntitiesWithKeys(l.name, keys, add)
 	}
 	return t.tables.KeyedValues(l.name, keys, nil, false, func(v catalog.KeyedValue) bool {

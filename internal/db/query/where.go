@@ -2,23 +2,27 @@ package query
 
 import (
 	"cmp"
+	"encoding/json"
 	"slices"
 	"strings"
 	"time"
 	"unicode"
 
 	"github.com/stardustdb/stardust/internal/base/dust"
+	"github.com/stardustdb/stardust/internal/db/tree"
 )
 
 // A typed condition is what a person writes instead of a filter: NAME SIGN VALUE, such as year>=2020. Several are
 // joined by "and", by "or", or by a space, which means "and". Names and values may have spaces, and may be quoted.
 //
-// A value ends only where another comparison follows. So "title=War and Peace" is one comparison.
+// A value ends only where another comparison follows. So "title=War and Peace" is one comparison. The end
+// of a line always ends an unquoted value, and a line that begins with # is a comment.
 
 const (
 	signLetters = "=<>"
 	// punctuation may stand after a comparison that another one follows, and is then no part of the value.
 	punctuation = ",;"
+	lineEnds    = "\r\n"
 )
 
 // typedComparison is one NAME SIGN VALUE.
@@ -28,6 +32,9 @@ type typedComparison struct {
 	followsOr  bool
 	// adjoinsNext is true if only a space stands between the value and a further comparison.
 	adjoinsNext bool
+	// The spaces around the sign tell whether a value is empty, as in "client= batch=7".
+	hasSpaceBeforeSign bool
+	afterSign          string // all the text after the sign
 }
 
 // typedParser converts typed conditions to filters.
@@ -63,7 +70,7 @@ func (p *typedParser) parseDocument(document dust.Value) (filter, error) {
 
 // parse converts a typed condition, or a filter document in JSON or DUST.
 func (p *typedParser) parse(typed string) (filter, error) {
-	typed = strings.TrimSpace(strings.TrimPrefix(typed, "\ufeff"))
+	typed = withoutComments(strings.TrimPrefix(typed, "\ufeff"))
 	if strings.HasPrefix(typed, "{") {
 		document, err := dust.Parse([]byte(typed), dust.DUST)
 		if err != nil {
@@ -128,7 +135,13 @@ func cutName(text, previousName string) (c typedComparison, _ error) {
 		c.name = strings.TrimSuffix(strings.TrimSpace(text[:quotedBytes+at]), "!")
 		c.value = strings.TrimLeft(text[quotedBytes+at:], signLetters)
 		c.sign = strings.TrimSpace(text[len(c.name) : len(text)-len(c.value)])
+		c.hasSpaceBeforeSign = strings.TrimRightFunc(text[:quotedBytes+at], unicode.IsSpace) != text[:quotedBytes+at]
+		c.afterSign = c.value
 		c.name, c.value = cmp.Or(strings.TrimSpace(c.name), previousName), strings.TrimSpace(c.value)
+	}
+	if previousName != "" && (at < 0 || strings.ContainsAny(c.name, lineEnds)) {
+		line, _, _ := cutLine(text)
+		return c, invalid("the line %s has no sign; write a value with several lines in double quotes, with \\n between the lines", tree.Quote(line))
 	}
 	if c.name == "" {
 		return c, invalid("write a name, then =, !=, <, <=, > or >=, then a value, as in year>=2020")
@@ -142,7 +155,11 @@ func cutName(text, previousName string) (c typedComparison, _ error) {
 // split returns c with its own value, and the comparisons that follow that value.
 func (c typedComparison) split() (parts []typedComparison, err error) {
 	for len(parts) <= MaxValues && err == nil {
-		value, connective, rest := cutValue(c.value)
+		text := c.value
+		if c.isEquality() { // only its value can be empty
+			text = c.afterSign
+		}
+		value, connective, rest := cutValue(text)
 		c.value, c.adjoinsNext = value, rest != "" && connective == ""
 		parts = append(parts, c)
 		if rest == "" {
@@ -156,20 +173,80 @@ func (c typedComparison) split() (parts []typedComparison, err error) {
 
 // cutValue divides a text where a further comparison begins. rest is empty if none does.
 func cutValue(text string) (value, connective, rest string) {
-	_, from := unquote(text)
+	start := len(text) - len(strings.TrimLeftFunc(text, func(r rune) bool { return unicode.IsSpace(r) && !strings.ContainsRune(lineEnds, r) }))
+	from := start + enclosedLength(text[start:])
+	if from == start || start > 0 && strings.HasPrefix(strings.TrimLeft(text[from:], " \t!"), "=") { // the next name may begin at once
+		from = 0
+	}
 	for {
-		toSign := strings.IndexAny(text[from:], signLetters)
-		if toSign < 0 {
-			return text, "", ""
+		to := strings.IndexAny(text[from:], signLetters+lineEnds)
+		if to < 0 {
+			return strings.TrimSpace(text), "", ""
 		}
-		beforeSign := strings.TrimSuffix(text[from:from+toSign], "!")
-		at, connective := nextComparison(beforeSign)
+		if to += from; strings.Contains(lineEnds, text[to:to+1]) {
+			return cutAtLineEnd(text[:to], withoutComments(text[to:]))
+		}
+		at, connective := nextComparison(strings.TrimSuffix(text[from:to], "!"))
 		if at >= 0 {
 			value = strings.TrimRight(strings.TrimSpace(text[:from+at]), punctuation)
-			return value, connective, strings.TrimSpace(text[from+at+len(connective):])
+			return value, connective, withoutComments(text[from+at+len(connective):])
 		}
-		from += toSign + 1
+		from = to + 1
 	}
+}
+
+// cutAtLineEnd is [cutValue] for a value that ends with its line. A connective may end that line, or begin the next.
+func cutAtLineEnd(line, next string) (value, connective, rest string) {
+	value, rest = strings.TrimSpace(line), next
+	if rest == "" {
+		return value, "", ""
+	}
+	last := value[strings.LastIndexAny(value, " \t")+1:]
+	if first := firstWord(rest); isConnective(first) {
+		connective, rest = first, withoutComments(rest[len(first):])
+	} else if isConnective(last) && last != value {
+		connective, value = last, strings.TrimSpace(strings.TrimSuffix(value, last))
+	}
+	return strings.TrimRight(value, punctuation), cmp.Or(connective, "and"), rest
+}
+
+func cutLine(text string) (line, rest string, hasEnd bool) {
+	end := strings.IndexAny(text, lineEnds)
+	if end < 0 {
+		return text, "", false
+	}
+	return text[:end], text[end:], true
+}
+
+// withoutComments returns a text without the white space and the comment lines that it begins with. A text of a
+// single line is no comment, since a name may begin with #.
+func withoutComments(text string) string {
+	for {
+		trimmed := strings.TrimSpace(text)
+		if !strings.HasPrefix(trimmed, "#") {
+			return trimmed
+		}
+		_, rest, hasEnd := cutLine(trimmed)
+		beginsLine := strings.ContainsAny(text[:len(text)-len(strings.TrimLeftFunc(text, unicode.IsSpace))], lineEnds)
+		if !hasEnd && !beginsLine {
+			return trimmed
+		}
+		text = rest
+	}
+}
+
+// enclosedLength returns the length in bytes of the quoted text, or the array or object in JSON, that a text begins with.
+// It is zero if there is none.
+func enclosedLength(text string) int {
+	if strings.IndexAny(text, "[{") != 0 {
+		_, length := unquote(text)
+		return length
+	}
+	decoder := json.NewDecoder(strings.NewReader(text))
+	if decoder.Decode(new(json.RawMessage)) != nil {
+		return 0
+	}
+	return int(decoder.InputOffset())
 }
 
 // nextComparison takes the text between the beginning of a value and a sign. It returns the offset of the last

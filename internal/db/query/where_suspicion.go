@@ -43,6 +43,8 @@ type clue struct {
 	// isAlibi is true if such a node shows that the text was read as meant. The clue then confirms the suspicion only if
 	// there is none. Otherwise such a node shows that another reading makes sense, and confirms the suspicion.
 	isAlibi bool
+	// isNamed adds the path of the node to the error. Only evidence may be named, since an alibi may lie outside the search.
+	isNamed bool
 }
 
 func alibi(f filter) clue    { return clue{filter: f, isAlibi: true} }

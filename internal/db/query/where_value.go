@@ -17,7 +17,8 @@ import (
 )
 
 // Typed text has no types, and a person cannot see which type a program has stored. So an unquoted value meets each
-// stored value in that value's own type: a number as a number, a date as a time, and other text as text.
+// stored value in that value's own type: a number as a number, a date as a time, and other text as text. See where_text.go
+// for the numbers and dates that are stored as text.
 
 // doubt is a typed value that is ordinary text, but unclear as a number or a time, such as 1,000 or 03/04/2026. Its
 // test passes every stored number or time, and the query fails if a match has one. So the query neither guesses,
@@ -40,6 +41,7 @@ func (p *typedParser) convert(c typedComparison) (filter, error) {
 	text, isQuoted := withoutQuotes(c.value)
 	var t test
 	var err error
+	doubtsBefore := len(p.doubts)
 	switch {
 	case !isQuoted && strings.HasPrefix(c.value, `"`):
 		err = invalid("the value in double quotes: %v", errJSON)
@@ -64,6 +66,9 @@ func (p *typedParser) convert(c typedComparison) (filter, error) {
 	if p.acceptsBothSpellings && c.isEquality() && t.scalars.Contains(valuekey.OfText(text)) {
 		t.acceptKeys(slices.Concat(onlyText(norm.NFC.String(text)), onlyText(norm.NFD.String(text)))...)
 	}
+	if !isQuoted {
+		t.numbers = cmp.Or(c.numbersAsText(), t.numbers)
+	}
 	year, errYear := time.ParseInLocation("2006", c.value, p.now.Location())
 	if errYear == nil {
 		t.times = c.times(year, year.AddDate(1, 0, 0))
@@ -71,9 +76,32 @@ func (p *typedParser) convert(c typedComparison) (filter, error) {
 	if t.times != nil {
 		p.times = append(p.times, t.times)
 	}
+	if t.readsTexts() && len(p.doubts) == doubtsBefore {
+		t.unclear = takesUnclear
+		p.suspectUnclearTexts(c, t)
+	}
 	t.isNegated = c.sign == "!="
 	return passing(c.name, t), err
 }
+
+// numbersAsText returns the numbers that meet the comparison when they are stored as text, or nil.
+func (c *typedComparison) numbersAsText() *numberRange {
+	literal, err := parse.Number(c.value)
+	asJSON, _ := dust.Parse([]byte(c.value), dust.JSON) // null if it is none
+	switch {
+	case c.isEquality() && err == nil && parse.IsAmount(c.value):
+		return amountEqualTo(literal)
+	case c.isEquality():
+		return nil
+	case err == nil:
+		return numbersAmong(c.keys(valuekey.OfNumber(literal)))
+	case valuekey.Numbers().Contains(tree.ValueKey(asJSON)): // with an exponent
+		return numbersAmong(c.keys(tree.ValueKey(asJSON)))
+	}
+	return nil
+}
+
+func quoteComparison(c typedComparison) string { return tree.Quote(c.name + c.sign + c.value) }
 
 func (c *typedComparison) isEquality() bool { return c.sign == "=" || c.sign == "!=" }
 
@@ -112,10 +140,18 @@ func (p *typedParser) testOfWords(c typedComparison) test {
 		return t
 	}
 	if unclearNumber != nil {
-		p.addDoubt(c, &t, test{scalars: valuekey.Set{valuekey.Numbers()}}, "numbers", unclearNumber)
+		stored := test{scalars: valuekey.Set{valuekey.Numbers()}}
+		if isAmbiguous(unclearNumber) && !c.isEquality() { // the order of bytes would be wrong for either reading
+			stored.numbers, stored.unclear = numbersAmong(stored.scalars), takesUnclear
+		}
+		p.addDoubt(c, &t, stored, "numbers", unclearNumber)
 	}
 	if unclearTime != nil {
-		p.addDoubt(c, &t, test{times: allTimes(p.now.Location())}, "dates", unclearTime)
+		stored := test{times: allTimes(p.now.Location())}
+		if len(parse.TimesIn(c.value, p.now.Location())) > 0 && !c.isEquality() {
+			stored.unclear = takesUnclear
+		}
+		p.addDoubt(c, &t, stored, "dates", unclearTime)
 	}
 	if !c.isEquality() && firstWord(c.value) != c.value && !isVagueTime(firstWord(c.value)) {
 		p.hasWordsAsBound = true
@@ -132,6 +168,9 @@ func (c *typedComparison) addNumber(t *test) (isNumber bool, unclear error) {
 	}
 	literal, err := parse.Number(c.value)
 	if err == nil {
+		if !c.isEquality() && parse.IsAmount(c.value) { // no word is greater than 9,5, although "10a" is greater than 03
+			t.scalars = nil
+		}
 		t.acceptKeys(c.keys(valuekey.OfNumber(literal))...)
 		return true, nil
 	}
@@ -163,11 +202,10 @@ func (c *typedComparison) addTime(t *test, now time.Time) (isTime bool, unclear 
 	}
 	t.times = c.times(first, last.Add(1))
 	if !c.isEquality() {
-		// Other text has an order beside the value only if both are written like 14:30, 12d or 2026/05/01.
+		// Other text has no order beside a date. It has one if both are written like 14:30 or 12d.
 		ordered := valuekey.Set{valuekey.Numbers()}
-		beginsWithDay := digits <= 2 && strings.IndexAny(c.value, "-./ ") == digits
-		if digits > 0 && !beginsWithDay {
-			ordered = append(ordered, textsWithADigitFirst())
+		if digits > 0 && !strings.ContainsAny(c.value, "-./ ") {
+			ordered = append(ordered, textsBetween("0", ":"))
 		}
 		t.scalars = t.scalars.Intersect(ordered...)
 	}
@@ -178,7 +216,7 @@ func (c *typedComparison) addTime(t *test, now time.Time) (isTime bool, unclear 
 func (p *typedParser) addDoubt(c typedComparison, t *test, stored test, kind string, cause error) {
 	if c.sign != "!=" { // which passes what t does not accept
 		t.acceptKeys(stored.scalars...)
-		t.times = cmp.Or(t.times, stored.times)
+		t.times, t.numbers, t.unclear = cmp.Or(t.times, stored.times), cmp.Or(t.numbers, stored.numbers), max(t.unclear, stored.unclear)
 	}
 	p.doubts = append(p.doubts, doubt{condition{c.name, []test{stored}}, unclearError(c, kind, cause)})
 }
@@ -216,56 +254,4 @@ func isTimeWord(word string) bool {
 // resemblesTimeWord reports whether a word in lower case may be a misspelled time, such as "todya".
 func resemblesTimeWord(word string) bool {
 	return resembles(word, "now", "today", "yesterday", "tomorrow")
-}
-
-// timeRange is the instants from one time up to, but not including, another.
-type timeRange struct {
-	from, to time.Time
-	zone     *time.Location // of the stored dates and times that name none
-}
-
-func allTimes(zone *time.Location) *timeRange {
-	return &timeRange{time.Time{}.AddDate(-2, 0, 0), time.Time{}.AddDate(10_000, 0, 0), zone}
-}
-
-// contains reports whether a stored text is a date or a time of ISO 8601, and whether that lies in the range. A date
-// counts as the beginning of its day.
-func (r *timeRange) contains(text string) (isTime, isWithin bool) {
-	const dateBytes = len(time.DateOnly)
-	if len(text) < dateBytes || !beginsAsStoredTime(text) {
-		return false, false
-	}
-	if len(text) == dateBytes {
-		date, err := time.Parse(time.DateOnly, text)
-		return err == nil, r.has(parse.DayStart(date, r.zone))
-	}
-	if text[dateBytes] == ' ' {
-		text = strings.Replace(text, " ", "T", 1)
-	}
-	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05", "2006-01-02T15:04:05Z0700", "2006-01-02T15:04", "2006-01-02T15:04Z07:00"} {
-		at, err := time.ParseInLocation(layout, text, r.zone)
-		if err == nil {
-			return true, r.has(at)
-		}
-	}
-	return false, false
-}
-
-func (r *timeRange) has(at time.Time) bool { return !at.Before(r.from) && at.Before(r.to) }
-
-// keys returns a range that has the key of every text that r contains. No zone is two days away from UTC.
-func (r *timeRange) keys() valuekey.Range {
-	keys := textsWithADigitFirst()
-	from, to := r.from.UTC().AddDate(0, 0, -2), r.to.UTC().AddDate(0, 0, 3)
-	if from.Year() >= 0 {
-		keys.From = valuekey.OfText(from.Format(time.DateOnly))
-	}
-	if to.Year() <= 9999 {
-		keys.To = valuekey.OfText(to.Format(time.DateOnly))
-	}
-	return keys
-}
-
-func textsWithADigitFirst() valuekey.Range {
-	return valuekey.Range{From: valuekey.OfText("0"), To: valuekey.OfText("9\xff")}
 }
