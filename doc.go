@@ -41,7 +41,7 @@
 //   - Organize the tree: [Tree.Mkdir], [Tree.Rename], [Tree.Delete].
 //   - Set attributes: [PutOptions.Attributes], [Tree.Patch].
 //   - Query attributes: [Tree.Find], [Tree.Count], [Tree.Facets].
-//   - Change several files at once: [Tree.Exclusively], or [Tree.Atomically], which retries after a conflict.
+//   - Change several files at once: [Tree.Atomically].
 //   - Read the past: [DB.AsOf].
 //   - Undo, restore, branch and merge: [github.com/stardustdb/stardust/history].
 //   - Copy directories in and out: [Tree.Import], [Tree.Export].
@@ -52,7 +52,7 @@
 //
 //   - Deleting or replacing a file frees no space. Every version stays until it is forgotten.
 //   - Each write waits for the disk. Store many files in one [Batch], or from several goroutines.
-//   - Keep slow uploads out of transactions: other writers wait for Exclusively, and Atomically may run twice.
+//   - Keep slow uploads out of transactions: other writers wait until Atomically returns.
 //     Store the content first with [Tree.Publish], and name it with [Batch.PutPublished].
 //   - An open database has a write-ahead log beside its file. Copy a database with Backup, or after Close.
 //   - Without Options.Shared, one process writes a file at a time. Others may read it meanwhile.

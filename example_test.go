@@ -423,7 +423,7 @@ func ExampleTree_Exclusively() {
 	// Output: /2.txt a slow upload <nil>
 }
 
-// The function runs again if another writer changes the file between the read and the commit.
+// Other writers wait until the commit, so none can change the file between the read and the write.
 func ExampleTree_Atomically() {
 	_, tree, remove := notes()
 	defer remove()

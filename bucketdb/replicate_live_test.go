@@ -2,12 +2,14 @@ package bucketdb
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -16,6 +18,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
+	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
@@ -239,6 +242,15 @@ func increment(b *stardust.Batch) error {
 }
 
 func TestATransactionGetsThroughBesideMachinesThatNeverPause(t *testing.T) {
+	t.Run("with the write lock", func(t *testing.T) { countBesideBusyMachines(t, stardust.Tree.Atomically) })
+	t.Run("by retries", func(t *testing.T) {
+		countBesideBusyMachines(t, func(tree stardust.Tree, fn func(*stardust.Batch) error) (stardust.BatchResult, error) {
+			return inside.Of(tree).RetryBatch(fn)
+		})
+	})
+}
+
+func countBesideBusyMachines(t *testing.T, transact func(stardust.Tree, func(*stardust.Batch) error) (stardust.BatchResult, error)) {
 	store := delayed(newStore(), func() time.Duration { return 2 * time.Millisecond })
 	ctx, stop := context.WithCancel(t.Context())
 	var busy sync.WaitGroup
@@ -247,7 +259,7 @@ func TestATransactionGetsThroughBesideMachinesThatNeverPause(t *testing.T) {
 		db := newLiveMachine(t, store).hold().worker()
 		busy.Go(func() {
 			for ctx.Err() == nil {
-				if _, err := db.Tree().Atomically(increment); err != nil {
+				if _, err := transact(db.Tree(), increment); err != nil {
 					t.Error(err)
 					return
 				}
@@ -255,12 +267,13 @@ func TestATransactionGetsThroughBesideMachinesThatNeverPause(t *testing.T) {
 			}
 		})
 	}
-	db := newLiveMachine(t, store).hold().worker()
+	db := newLiveMachine(t, store).hold().worker().Tree()
 	const slow = 10
 	for range slow {
-		_, err := db.Tree().Atomically(func(b *stardust.Batch) error {
+		_, err := transact(db, func(b *stardust.Batch) error {
 			defer wait(30 * time.Millisecond)
-			return increment(b)
+			_, errRead := db.Stat("/") // neither a read nor an upload waits for the lock
+			return cmp.Or(errRead, errOf(db.Publish(strings.NewReader("an upload"))), increment(b))
 		})
 		if err != nil {
 			t.Error(err)

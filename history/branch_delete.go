@@ -20,7 +20,7 @@ type DeleteBranchOptions struct {
 // A branch that is too large for one commit loses its path and its tag in the first of several.
 //
 // It returns StatusConflict with [CodeUnmerged] unless [BranchInfo.Unmerged] is zero, StatusNotFound for a missing path,
-// StatusInvalidArgument with [CodeNotBranch], and the errors of [stardust.Tree.Atomically]. It is safe for concurrent use.
+// StatusInvalidArgument with [CodeNotBranch], and the errors of [stardust.Batch.Commit]. It is safe for concurrent use.
 func DeleteBranch(ctx context.Context, db *stardust.DB, path string, options *DeleteBranchOptions) (revision int64, err error) {
 	recursively := &stardust.DeleteOptions{Recursive: true}
 	revision, err = editBranches(ctx, db, func(g *branchGraph) error {
@@ -52,7 +52,7 @@ func DeleteBranchInBatch(ctx context.Context, db *stardust.DB, batch *stardust.B
 // editBranches commits what change adds to a graph's batch, and returns the revision. It also removes the abandoned
 // tags. It tries again after a conflict.
 func editBranches(ctx context.Context, db *stardust.DB, change func(*branchGraph) error) (int64, error) {
-	result, err := db.Tree().WithContext(ctx).Atomically(func(b *stardust.Batch) error {
+	result, err := inside.Of(db.Tree().WithContext(ctx)).RetryBatch(func(b *stardust.Batch) error {
 		inside.Of(b).MakeSeparable() // a replay has rules of its own for branches
 		g, err := graphInBatch(ctx, db, b)
 		if err != nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/clock"
 	"github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -193,7 +194,7 @@ func TestASlowFunctionCommitsAtItsSecondTryBesideASteadyWriter(t *testing.T) {
 	eachKind(t, func(t *testing.T, db *stardust.DB) {
 		tree, calls := db.Tree(), 0
 		write(t, tree, "count", "0")
-		ok(t, errorOf(tree.Atomically(func(b *stardust.Batch) error {
+		ok(t, errorOf(inside.Of(tree).RetryBatch(func(b *stardust.Batch) error {
 			calls++
 			err := increment(b)
 			if calls == 1 {

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 )
@@ -104,13 +105,13 @@ func increment(b *stardust.Batch) error {
 	return b.WriteFile("count", fmt.Append(nil, count+1), nil)
 }
 
-func TestAtomicallyRunsAFunctionAgainUntilItsDeadline(t *testing.T) {
+func TestARetriedBatchRunsAgainUntilItsDeadline(t *testing.T) {
 	eachKind(t, func(t *testing.T, db *stardust.DB) {
 		tree := db.Tree()
 		write(t, tree, "count", "0")
 		var group errgroup.Group
 		for range 24 {
-			group.Go(func() error { return errorOf(tree.Atomically(increment)) })
+			group.Go(func() error { return errorOf(inside.Of(tree).RetryBatch(increment)) })
 		}
 		ok(t, group.Wait())
 		wantContent(t, tree, "count", "24")
@@ -118,7 +119,7 @@ func TestAtomicallyRunsAFunctionAgainUntilItsDeadline(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		runs := 0
-		_, err := tree.WithContext(ctx).Atomically(func(b *stardust.Batch) error {
+		_, err := inside.Of(tree.WithContext(ctx)).RetryBatch(func(b *stardust.Batch) error {
 			runs++
 			defer write(t, tree, "count", fmt.Sprint(-runs))
 			return increment(b)

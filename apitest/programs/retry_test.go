@@ -3,94 +3,35 @@ package programs
 import (
 	"cmp"
 	"fmt"
-	"io"
 	"strings"
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/inside"
 )
 
-// afterAConflict runs a function by Atomically. Between its first call and that commit, rival commits.
-func afterAConflict(t *testing.T, tree stardust.Tree, rival func(), fn func(b *stardust.Batch, next string) error) (calls int, _ error) {
-	write(t, tree, "/next", "1")
-	_, err := tree.Atomically(func(b *stardust.Batch) error {
-		calls++
-		next, err := b.ReadFile("/next")
-		err = cmp.Or(err, fn(b, string(next)))
-		if calls == 1 {
-			write(t, tree, "/next", "2")
-			rival()
-		}
-		return err
-	})
-	return calls, err
-}
-
-func TestAUsedUpStreamIsNeverStoredAsAnEmptyFile(t *testing.T) {
-	for name, store := range map[string]func(tree stardust.Tree, b *stardust.Batch, next string, body io.Reader) error{
-		"at one path": func(_ stardust.Tree, b *stardust.Batch, _ string, body io.Reader) error {
-			return b.Put("/doc", body, nil)
-		},
-		"at a numbered path": func(_ stardust.Tree, b *stardust.Batch, next string, body io.Reader) error {
-			return b.Put("/doc"+next, body, nil)
-		},
-		"over a file that was read": func(_ stardust.Tree, b *stardust.Batch, _ string, body io.Reader) error {
-			old, _ := b.ReadFile("/doc")
-			data, _ := io.ReadAll(body)
-			return cmp.Or(b.WriteFile("/doc.old", old, nil), b.WriteFile("/doc", data, nil))
-		},
-		"over an empty one of its own": func(_ stardust.Tree, b *stardust.Batch, _ string, body io.Reader) error {
-			return cmp.Or(b.WriteFile("/doc", nil, nil), b.Put("/doc", body, nil))
-		},
-		"by its digest": func(tree stardust.Tree, b *stardust.Batch, _ string, body io.Reader) error {
-			published, err := tree.Publish(body)
-			return cmp.Or(err, b.PutPublished("/doc", published.Digest, nil))
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			tree, body := openPlain(t).Tree(), strings.NewReader("the upload")
-			write(t, tree, "/doc", "old")
-			_, err := afterAConflict(t, tree, func() {}, func(b *stardust.Batch, next string) error { return store(tree, b, next, body) })
-			wantCode(t, err, stardust.CodeUsedUp)
-			wantContent(t, tree, "/doc", "old")
-			wantCode(t, errorOf(tree.Stat("/doc2")), "not_found")
-		})
-	}
-}
-
-func TestAFileMayRightlyBeEmptyInALaterTry(t *testing.T) {
+func TestAtomicallyCallsItsFunctionOnceWhileOtherWritersWait(t *testing.T) {
 	eachKind(t, func(t *testing.T, db *stardust.DB) {
-		tree := db.Tree()
-		write(t, tree, "/queue/job", "x")
-		var listed, seen string
-		stamps := 0
-		_, err := afterAConflict(t, tree, func() { ok(t, tree.Delete("/queue/job", nil)) }, func(b *stardust.Batch, next string) error {
-			listed, seen = "", next
-			for job, err := range b.List("/queue") {
-				ok(t, err)
-				listed += job.Name
+		tree, body, calls := db.Tree(), strings.NewReader("the upload"), 0
+		write(t, tree, "count", "0")
+		ok(t, errorOf(tree.Atomically(func(b *stardust.Batch) error {
+			calls++
+			err := cmp.Or(increment(b), b.Put("doc", body, nil))
+			if _, err := briefly(t, tree).WriteFile("count", []byte("10"), nil); err == nil {
+				t.Error("another write has passed the transaction")
 			}
-			stamps++ // as the time would, it differs in every call
-			stamp := fmt.Sprint("/at", stamps)
-			return cmp.Or(b.WriteFile("/index", []byte(listed), nil), b.WriteFile(stamp, []byte(stamp), nil), b.WriteFile(stamp+".done", nil, nil))
-		})
-		ok(t, err)
-		wantContent(t, tree, "/index", "")
-		wantContent(t, tree, fmt.Sprint("/at", stamps, ".done"), "")
-		if listed != "" || seen != "2" {
-			t.Errorf("the last call has seen %q and %q, which is not what was committed", listed, seen)
+			wantContent(t, tree, "count", "0")
+			return cmp.Or(err, errorOf(tree.Publish(strings.NewReader("needs no lock"))))
+		})))
+		wantContent(t, tree, "count", "1")
+		wantContent(t, tree, "doc", "the upload")
+		if calls != 1 {
+			t.Errorf("%d calls", calls)
 		}
 	})
 }
 
-func TestOnlyANewEmptyFileCostsMoreCalls(t *testing.T) {
-	calls, err := afterAConflict(t, openPlain(t).Tree(), func() {}, func(b *stardust.Batch, next string) error {
-		return cmp.Or(b.WriteFile("/marker", nil, nil), b.WriteFile("/file"+next, []byte(next), nil))
-	})
-	if err != nil || calls != 2 {
-		t.Errorf("%d calls, %v", calls, err)
-	}
-}
+// The remaining tests are of the retries of the module's own operations, such as a merge.
 
 func TestAConditionThatWasStaleBeforeFailsAtOnce(t *testing.T) {
 	eachKind(t, func(t *testing.T, db *stardust.DB) {
@@ -105,7 +46,7 @@ func TestAConditionThatWasStaleBeforeFailsAtOnce(t *testing.T) {
 			"a file that is gone":         func(b *stardust.Batch) error { return b.Require("/gone", seen) },
 		} {
 			calls := 0
-			_, err := tree.Atomically(func(b *stardust.Batch) error {
+			_, err := inside.Of(tree).RetryBatch(func(b *stardust.Batch) error {
 				calls++
 				write(t, tree, "/elsewhere", fmt.Sprint(name, calls))
 				return save(b)
@@ -121,7 +62,7 @@ func TestAConditionThatTheFunctionHasReadOutsideItsBatchIsTriedAgain(t *testing.
 	tree := openPlain(t).Tree()
 	write(t, tree, "/page", "first")
 	calls := 0
-	ok(t, errorOf(tree.Atomically(func(b *stardust.Batch) error {
+	ok(t, errorOf(inside.Of(tree).RetryBatch(func(b *stardust.Batch) error {
 		calls++
 		page, err := tree.Resolve("/page")
 		if calls == 1 {

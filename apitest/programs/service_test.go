@@ -15,6 +15,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/internal/testing/logtest"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
@@ -85,7 +86,7 @@ func TestOnlyAnEraseOfWhatItHasReadRepeatsATransaction(t *testing.T) {
 			write(t, tree, path, strings.TrimPrefix(path, "/users/"))
 		}
 		runs, index := 0, ""
-		_, err := tree.Atomically(func(b *stardust.Batch) error {
+		_, err := inside.Of(tree).RetryBatch(func(b *stardust.Batch) error {
 			runs++
 			index = ""
 			users, err := b.ReadDir("/users")

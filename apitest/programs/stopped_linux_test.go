@@ -61,6 +61,9 @@ func TestAWaitForAStoppedHolderEndsAtItsDeadline(t *testing.T) {
 			return errorOf(db.Tree().WithContext(ctx).WriteFile("/small", nil, nil))
 		}},
 		{"a transaction", true, func(ctx context.Context) error {
+			return errorOf(db.Tree().WithContext(ctx).Transact(func(b *stardust.Batch) error { return b.Mkdir("/d", nil) }))
+		}},
+		{"a transaction that waits for the write lock", false, func(ctx context.Context) error {
 			return errorOf(db.Tree().WithContext(ctx).Atomically(func(b *stardust.Batch) error { return b.Mkdir("/d", nil) }))
 		}},
 		{"a tag", false, func(ctx context.Context) error { return db.SetTag(ctx, "tag", 0) }},

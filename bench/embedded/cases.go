@@ -55,7 +55,6 @@ func datasets() []dataset {
 			{"transaction from Python", fromPython(jobExclusive), 0, s},
 			{"transaction in a guest from Python", fromPython(jobGuest), 0, s},
 			{"transactions in 16 processes, exclusively", inWorkers(16, jobExclusive), 0, s},
-			{"transactions in 16 processes, retrying", inWorkers(16, jobRetrying), 0, s},
 		}},
 		{"1 KB of text", 10_000, 1000, true, []benchmark{first, {"read again", read, 0.6, s}, {"put", put(200, 1, 1), 0, s}}},
 		{"1 KB among 100,000", 100_000, 1000, false, []benchmark{first, {"read again", read, 0, s}, {"put", put(200, 1, 1), 0, s}}},

@@ -47,7 +47,7 @@ func (s *versioned) put(objects ...*object) {
 	})
 }
 
-func (s *versioned) countUp(bool) {
+func (s *versioned) countUp() {
 	s.transact(func() { s.write(counterPath, plusOne(s.readBy(s.writer, counterPath))) })
 }
 

@@ -32,7 +32,6 @@ const (
 	jobPut       = "put"
 	jobTogether  = "together" // 1,000 files in one transaction; only for Python
 	jobExclusive = "exclusive"
-	jobRetrying  = "retrying"
 	jobGuest     = "guest" // exclusive, while this process holds the store
 )
 
@@ -126,7 +125,7 @@ func work(k kind, dir string, series int) {
 		writes = workerPuts
 	}
 	for began := time.Now(); job != jobPut && time.Since(began) < countingFor; writes++ {
-		s.store.(counter).countUp(job != jobRetrying)
+		s.store.(counter).countUp()
 	}
 	fmt.Println(writes)
 	must(io.Copy(io.Discard, os.Stdin))
@@ -135,8 +134,8 @@ func work(k kind, dir string, series int) {
 
 // counter is a store whose transactions can read.
 type counter interface {
-	// countUp adds one to the number in a file. A store that cannot try again is always exclusive.
-	countUp(exclusive bool)
+	// countUp adds one to the number in a file.
+	countUp()
 }
 
 // startCounter begins at a number that no round has had. Content that is stored already would be quicker to commit.
@@ -149,17 +148,13 @@ func plusOne(number []byte) []byte {
 	return strconv.AppendInt(nil, must(strconv.ParseInt(string(number), 10, 64))+1, 10)
 }
 
-func (s ours) countUp(exclusive bool) {
-	transact := s.tree.Atomically
-	if exclusive {
-		transact = s.tree.Exclusively
-	}
-	must(transact(func(b *stardust.Batch) error {
+func (s ours) countUp() {
+	must(s.tree.Atomically(func(b *stardust.Batch) error {
 		return b.WriteFile(counterPath, plusOne(must(b.ReadFile(counterPath))), nil)
 	}))
 }
 
-func (s sqlite) countUp(bool) {
+func (s sqlite) countUp() {
 	s.writer.exec(`BEGIN IMMEDIATE`)
 	old := s.writer.value(`SELECT content FROM file WHERE name = ?`, counterPath).([]byte)
 	s.writer.exec(`UPDATE file SET content = ? WHERE name = ?`, plusOne(old), counterPath)

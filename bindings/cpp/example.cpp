@@ -111,14 +111,13 @@ static void batches(const std::string &dir) {
 	}
 	need(db.read_file("/a").content == "/b?", "an exclusive batch commits");
 
-	// The function may run again, so an upload belongs in an exclusive batch.
 	int calls = 0;
 	db.atomically([&](stardust::Batch &batch) {
 		batch.write_file("/a", batch.read_file("/a").content + "!");
 		need(batch.read_file("/a").content.back() == '!', "a batch reads its own edits");
-		if (calls++ == 0) db.write_file("/a", "rival");
+		calls++;
 	});
-	need(calls == 2 && db.read_file("/a").content == "rival!", "a conflict runs the function again");
+	need(calls == 1 && db.read_file("/a").content == "/b?!", "the function runs once");
 	try {
 		db.atomically([&](stardust::Batch &batch) {
 			batch.remove("/a");

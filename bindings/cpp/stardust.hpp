@@ -405,9 +405,8 @@ public:
 		check(stardust_db_batch_exclusive(handle_, cancel != nullptr ? cancel->get() : 0, timeout.count(), &batch));
 		return Batch(batch);
 	}
-	// atomically calls build with a batch and commits that, and does both again after a
-	// conflict: see stardust_db_atomically. What build throws ends it, and is passed on.
-	// For an upload, use an exclusive batch, which runs once.
+	// atomically waits for its turn, calls build once with a batch, and commits that: see
+	// stardust_db_atomically. What build throws ends it, and is passed on.
 	int64_t atomically(const std::function<void(Batch &)> &build, std::chrono::milliseconds timeout = {}) const {
 		Building building{build, nullptr};
 		int64_t revision = 0;

@@ -206,21 +206,6 @@ inDirectory("exclusively returns what its function does, and calls that once", a
   assert.deepEqual([numbers.sort(), calls], [[0, 1, 2, 3], 4]);
 });
 
-inDirectory("the turn of a retry yields to a write whose signal times out", async (open) => {
-  const [hasty, slow] = [await open(), await open()];
-  await slow.writeFile("/input", "0");
-  for (const content of ["whole", ["in ", "pieces"]]) {
-    let tries = 0;
-    await slow.atomically(async (tx) => {
-      await tx.writeFile("/copy", await tx.readFile("/input"));
-      tries++;
-      if (tries === 1) await hasty.appendFile("/input", "0");
-      else await hasty.writeFile("/unrelated", content, { signal: AbortSignal.timeout(1000) });
-    });
-    assert.equal(tries, 2);
-  }
-});
-
 inDirectory("a page of a transaction depends only on its range", async (open) => {
   const [db, other] = [await open(), await open()];
   await Promise.all(["/a", "/b", "/c"].map((path) => db.mkdir(path)));

@@ -191,8 +191,8 @@ export interface TransactionOptions extends Abortable {
   message?: string;
   /**
    * Waits for its turn, as SQLite's BEGIN IMMEDIATE does. All other writers of this machine then wait until it ends, so it
-   * meets no conflict from them. A write that its function makes on the database fails with ERR_INVALID_ARG_VALUE, except
-   * put and upload. So does the end of an earlier stream, and a write that blocks, such as call or import, from anywhere in this thread.
+   * meets no conflict from them. If its function ends an earlier stream, that fails with ERR_INVALID_ARG_VALUE.
+   * So does a write that blocks, such as call or import, from anywhere in this thread.
    */
   exclusive?: boolean;
   /**
@@ -203,7 +203,7 @@ export interface TransactionOptions extends Abortable {
 }
 
 export interface RetryOptions extends Pick<TransactionOptions, "signal" | "message"> {
-  /** For how many milliseconds to try, and to wait. Without it, conflicts are tried again for 30 seconds. */
+  /** For how many milliseconds the whole transaction may take, with its wait for a turn. It then rejects with the status "canceled". */
   timeout?: number;
 }
 
@@ -515,15 +515,14 @@ export class Database {
   closeAsync(): Promise<void>;
   [Symbol.asyncDispose](): Promise<void>;
 
-  /** Commits the edits that build makes as one revision, and returns it: 0 if nothing changed. If build throws, nothing changes. */
+  /**
+   * Commits the edits that build makes as one revision, and returns it: 0 if nothing changed. If build throws, nothing changes.
+   * A write that build makes on the database, and not on its argument, fails with ERR_INVALID_ARG_VALUE, except put and upload.
+   */
   transaction(build: (transaction: Transaction) => unknown, options?: TransactionOptions): Promise<number>;
   /** As transaction with the option exclusive, but returns what build does. It calls build once. */
   exclusively<T>(build: (transaction: Transaction) => T | PromiseLike<T>, options?: Omit<TransactionOptions, "exclusive">): Promise<T>;
-  /**
-   * As transaction, but returns what build does. If another writer has changed what the transaction read, it waits for its turn
-   * and calls build again, so that must have no other effect than its edits. In the end it rejects with the last conflict.
-   * A stream that one try has read is used up in the next. So store an upload first, and only name it here, with writePublished.
-   */
+  /** As exclusively, but the timeout limits the whole transaction. */
   atomically<T>(build: (transaction: Transaction) => T | PromiseLike<T>, options?: RetryOptions): Promise<T>;
   /** Stores a file, with missing directories, in one commit. */
   writeFile(path: string, data: Data | Pieces, options?: BufferEncoding | WriteOptions): Promise<void>;

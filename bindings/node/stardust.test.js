@@ -386,10 +386,8 @@ withDatabase("a transaction is one revision, or nothing", async (db) => {
   assert.equal(db.info().lastRevision, revision);
 });
 
-withDatabase("a transaction reads its own edits, and runs again after a conflict", async (db) => {
+withDatabase("a transaction reads its own edits", async (db) => {
   await db.writeFile("/inbox/a", "a");
-  const warnings = [];
-  process.on("warning", (warning) => warnings.push(warning.code));
   const large = randomBytes(9 << 20);
   const seen = await db.atomically(async (tx) => {
     const names = await tx.readdir("/inbox");
@@ -398,13 +396,11 @@ withDatabase("a transaction reads its own edits, and runs again after a conflict
     tx.writeFile("/done/large", large);
     assert.deepEqual([await tx.readFile("/done/a", "utf8"), (await tx.stat("/done/large")).size], ["a", large.length]);
     assert.ok(large.equals(await buffer(tx.createReadStream("/done/large"))));
-    if (names.length === 1) await db.writeFile("/inbox/b", "b");
     return names;
   });
-  assert.deepEqual([seen, await db.readdir("/done")], [["a", "b"], ["a", "b", "large"]]);
+  assert.deepEqual([seen, await db.readdir("/done")], [["a"], ["a", "large"]]);
   await db.writeFile("/large", large);
   assert.ok(large.equals(await db.readFile("/large")));
-  assert.deepEqual(warnings, ["STARDUST_OUTSIDE_TRANSACTION"]);
   const doomed = db.transaction(async (tx) => {
     tx.unlink("/none");
     assert.fail(await tx.exists("/other"));
@@ -450,54 +446,40 @@ withDatabase("a stream that is being written can be fed from reads of other file
   await assert.rejects(db.atomically(circular, { timeout: 50 }), { status: "canceled" });
 });
 
-withDatabase("atomically refuses a source that an earlier try has read", async (db) => {
-  const outside = AsyncResource.bind(() => db.writeFile("/count", randomBytes(8)));
-  const store = (source) => {
-    let tries = 0;
-    return db.atomically(async (tx) => {
-      await tx.readFile("/count");
-      await tx.writeFile("/file", source()).catch(() => {});
-      if (tries++ === 0) await outside();
-    });
-  };
-  await outside();
-  for (const used of [Readable.from(["x"]), Readable.toWeb(Readable.from([Buffer.from("x")])), ["x"].values()]) {
-    await assert.rejects(store(() => used), { code: "ERR_INVALID_ARG_VALUE", message: /an earlier try has read/ });
+withDatabase("atomically calls its function once, while other writers wait", async (db) => {
+  const outside = AsyncResource.bind(() => db.exclusively(() => assert.fail(), { timeout: 0 }));
+  const source = Readable.from(["the upload"]);
+  let calls = 0;
+  await db.atomically(async (tx) => {
+    calls++;
+    await tx.writeFile("/file", source);
+    await assert.rejects(outside(), { reason: "timed_out" });
     assert.equal(await db.exists("/file"), false);
-  }
-  const behind = Readable.from(["x"]);
-  await assert.rejects(store(async function* wrapped() {
-    yield* behind;
-  }), { reason: "used_up" });
-  const set = new Set(["set"]);
-  await store(() => set);
-  const array = ["array"];
-  await store(() => array);
-  assert.equal(await db.readFile("/file", "utf8"), "array");
-  await store(() => Readable.from(["fresh"]));
-  assert.equal(await db.readFile("/file", "utf8"), "fresh");
+    db.put("needs no lock");
+  }, { timeout: 60_000, message: "stored" });
+  assert.deepEqual([calls, await db.readFile("/file", "utf8")], [1, "the upload"]);
 });
 
-withDatabase("atomically never stores the rest of a source that a conflict has interrupted", async (db) => {
-  const outside = AsyncResource.bind(() => db.writeFile("/count", randomBytes(8)));
-  await outside();
-  const pieces = ["first", undefined, "rest"];
-  const taken = new EventEmitter();
-  function next() {
-    const value = pieces.shift();
-    if (value || pieces.length === 0) return Promise.resolve({ value, done: !value });
-    return new Promise(() => taken.emit("half"));
+withDatabase("a write on the database is refused inside a transaction, but a dry run is not", async (db) => {
+  await db.writeFile("/main/a", "a");
+  await db.branch("/main", "/branch");
+  await db.writeFile("/branch/b", "b");
+  const before = db.info().lastRevision;
+  for (const transact of ["transaction", "atomically"]) {
+    await db[transact](async () => {
+      for (const write of [
+        () => db.writeFile("/f", ""), () => db.createWriteStream("/f"), () => db.rm("/main/a"), () => db.setTag("tag"), () => db.merge("/branch", "/main"),
+        () => db.erase("/main/a"), () => db.transaction((tx) => tx.mkdir("/d")),
+      ]) {
+        await assert.rejects(async () => write(), { code: "ERR_INVALID_ARG_VALUE", message: /make it on tx.* or after the transaction/ }, String(write));
+      }
+      await db.merge("/branch", "/main", { dryRun: true });
+      await db.erase("/main/a", { dryRun: true });
+      await db.undo("latest", { dryRun: true });
+      await db.forget({ keepLast: 1, dryRun: true });
+    });
   }
-  await assert.rejects(db.atomically(async (tx) => {
-    const { revision } = await db.stat("/count");
-    const isFirst = pieces.length === 3;
-    if (isFirst) await outside();
-    await tx.require("/count", revision);
-    tx.writeFile("/file", { [Symbol.asyncIterator]: () => ({ next }) });
-    if (isFirst) await once(taken, "half");
-    await tx.exists("/other");
-  }), { reason: "stale_revision" });
-  assert.equal(await db.exists("/file"), false);
+  assert.equal(db.info().lastRevision, before);
 });
 
 withDatabase("a patch in a transaction is taken when it is given", async (db) => {

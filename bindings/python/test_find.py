@@ -124,19 +124,16 @@ class Queries(Case):
             for owner in "u2", {"$icontains": "U2"}:
                 self.assertEqual([len(list(view.find("/", {"owner": owner}))) for view in (before, guest, reader)], [1, 2, 2])
 
-    def test_a_transaction_finds_its_edits_and_is_tried_again_after_a_new_match(self):
+    def test_a_transaction_finds_its_edits_and_conflicts_with_a_new_match(self):
         def number(tx):
             tx.write_text("/docs/own", "", attributes={"open": True})
-            found = paths(tx.find("/docs", {"open": True}))
-            if not tries:
-                rival.write_text("/docs/rival", "", attributes={"open": True})
-            tries.append(found)
+            return paths(tx.find("/docs", {"open": True}))
 
-        tries = []
         self.fill(1)
-        with stardust.Database(self.file, shared=True) as rival:
-            self.db.atomically(number, message="counted")
-        self.assertEqual(tries, [["/docs/own"], ["/docs/own", "/docs/rival"]])
+        with stardust.Database(self.file, shared=True) as rival, self.assertRaisesRegex(stardust.Error, "stale_revision"), self.db.transaction() as tx:
+            self.assertEqual(number(tx), ["/docs/own"])
+            rival.write_text("/docs/rival", "", attributes={"open": True})
+        self.assertEqual(self.db.atomically(number, message="counted"), ["/docs/own", "/docs/rival"])
         self.assertEqual(next(self.db.log())["message"], "counted")
 
     def test_a_bad_query_raises_at_the_call_and_harms_nothing(self):

@@ -77,15 +77,15 @@ def test_a_file_is_copied_into_a_directory_that_its_transaction_has_made(fs):
     assert fs.find("/made") == ["/made/f", "/made/test_fsspec_transactions.py"]
 
 
-def test_inside_a_transaction_of_its_database_a_removal_warns_or_is_refused(tmp_path):
+def test_inside_a_transaction_of_its_database_a_removal_is_refused(tmp_path):
     with stardust.Database(tmp_path / "db") as db:
         fs = fsspec.filesystem("stardust", database=db)
         fs.touch("f")
-        with pytest.raises(ValueError, match="not be part"):
+        with pytest.raises(ValueError, match="make it on tx"):
             db.atomically(lambda _: fs.rm("f"))
-        with pytest.warns(UserWarning, match="no part"), db.transaction():
+        with pytest.raises(ValueError, match="not be part"), db.transaction():
             fs.rm("f")
-        assert not fs.exists("f")
+        assert fs.exists("f")
 
 
 def test_a_transaction_replaces_a_table_whole_or_not_at_all(fs):

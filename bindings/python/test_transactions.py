@@ -1,17 +1,13 @@
 """Transactions, conditions and interrupts. Run by the tests of cmd/libstardust."""
 
-import io
+import math
 import os
-import shutil
 import signal
 import tempfile
-import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-from unittest import mock
 
 import stardust
-from stardust._library import c
 from test_stardust import Case
 
 
@@ -50,63 +46,32 @@ class Transactions(Case):
             tx.exists("/other")
             self.fail()
 
-    def test_a_conflict_runs_the_function_again_until_the_deadline(self):
-        def archive(tx):
-            names = tx.listdir("/inbox")
-            tx.write_text("/archive", " ".join(names))
-            tx.rmtree("/inbox")
-            if len(names) < enough:
-                rival.submit(self.db.write_text, f"/inbox/{len(names)}", "").result()
-            return names
+    def test_atomically_calls_its_function_once_while_other_writers_wait(self):
+        def store(tx):
+            count = int(tx.read_text("/count"))
+            for path, content in uploads:
+                tx.write_bytes(path, content)
+                count += 1
+            tx.write_text("/count", str(count))
+            self.assertIsInstance(rival.submit(self.db.transaction, exclusive=True, timeout=0).exception(), TimeoutError)
+            self.db.put(self.db.read_bytes("/count"))  # neither waits for the lock
+            return count
 
-        self.db.mkdir("/inbox")
+        self.db.write_text("/count", "0")
+        uploads = ((f"/scan{number}", b"content") for number in range(2))
         with ThreadPoolExecutor(1) as rival:
-            enough = 2
-            self.assertEqual(self.db.atomically(archive), ["0", "1"])
-            self.db.mkdir("/inbox")
-            enough = 1_000_000
-            self.assertRaisesRegex(stardust.Error, "stale_revision|timed_out", self.db.atomically, archive, timeout=0.5)
-        self.assertEqual(self.db.read_text("/archive"), "0 1")
+            self.assertEqual(self.db.atomically(store), 2)
+        self.assertEqual(self.db.listdir(), ["count", "scan0", "scan1"])
 
     def test_a_timeout_during_a_call_that_succeeds_is_raised_by_the_next(self):
-        def write_and_return_late(*arguments):
-            result = write_file(*arguments)
-            time.sleep(0.5)
-            return result
-
-        write_file = c.batch_write_file_if_entity
         for then in lambda _: None, lambda tx: tx.mkdir("/d"), lambda tx: tx.exists("/d"):
-            with mock.patch.object(c, "batch_write_file_if_entity", write_and_return_late), self.assertRaises(TimeoutError):
-                self.db.atomically(lambda tx, then=then: (tx.write_text("/f", "late"), then(tx)), timeout=0.25)
+            def function(tx, then=then):
+                tx.write_text("/f", "late")
+                tx._waits.check_timeout(began=-math.inf)
+                then(tx)
+
+            self.assertRaises(TimeoutError, self.db.atomically, function, timeout=60)
         self.assertEqual(self.db.listdir(), [])
-
-    def after_a_conflict(self, edit):
-        """Runs edit twice in atomically."""
-        def function(tx):
-            first = not tx.read_text("/rival")
-            edit(tx)
-            if first:
-                rival.submit(self.db.write_text, "/rival", "was here").result()
-
-        self.db.write_text("/rival", "")
-        with ThreadPoolExecutor(1) as rival:
-            self.db.atomically(function)
-
-    def test_a_second_try_does_not_store_a_used_up_stream(self):
-        def copy(tx):
-            with tx.open("/f", "wb") as file:
-                shutil.copyfileobj(body, file)
-
-        body = io.BytesIO(b"new")
-        self.db.write_text("/f", "old")
-        for edit in copy, lambda tx: tx.write_bytes("/f", body.read()), lambda tx: tx.read_text("/f") and copy(tx):
-            body.seek(0)
-            self.assertRaisesRegex(ValueError, "'/f' would be empty", self.after_a_conflict, edit)
-            self.assertEqual(self.db.read_text("/f"), "old")
-
-    def test_a_second_try_may_store_a_file_that_is_rightly_empty(self):
-        self.after_a_conflict(lambda tx: tx.write_text("/index", "" if tx.read_text("/rival") else "pending"))
-        self.assertEqual(self.db.read_text("/index"), "")
 
     def test_a_conflict_that_no_writer_has_caused_is_raised_at_once(self):
         calls = []
@@ -196,17 +161,22 @@ class Transactions(Case):
                 edit(tx)
         self.assertEqual((self.db.listdir(), self.db.info()["payloads"]), ([], 0))
 
-    def test_a_write_that_a_with_statement_warns_of_is_refused_in_atomically(self):
+    def test_no_write_on_the_database_outlives_a_transaction(self):
         def nested(_):
             with self.db.transaction() as inner:
                 inner.mkdir("/beside")
 
         self.db.mkdir("/d")
-        for write in nested, lambda _: self.db.set_tag("tag"), lambda _: self.db.remove_tag("tag"):
-            self.assertRaisesRegex(ValueError, "not be part", self.db.atomically, write)
-            with self.assertWarnsRegex(UserWarning, "no part"), self.db.transaction() as tx:
-                write(tx)
-        self.assertEqual(self.db.listdir(), ["beside", "d"])
+        self.db.set_tag("old")
+        with tempfile.TemporaryDirectory() as source:
+            for write in (
+                nested, lambda _: self.db.set_tag("new"), lambda _: self.db.remove_tag("old"), lambda _: self.db.import_(source, "/imported"),
+                lambda _: self.db.call("create", {"nodes": [{"name": "called"}]}),
+            ):
+                self.assertRaisesRegex(ValueError, "make it on tx", self.db.atomically, write)
+                with self.assertRaisesRegex(ValueError, "not be part.* or after the transaction"), self.db.transaction() as tx:
+                    write(tx)
+        self.assertEqual((self.db.listdir(), [tag["name"] for tag in self.db.tags()]), (["d"], ["old"]))
 
     def test_writes_moves_and_removals_expect_a_revision(self):
         db = self.db

@@ -159,18 +159,6 @@ class Turns(Case):
             first.__exit__()
         self.assertEqual(self.db.read_text("/n"), "1")
 
-    def test_the_turn_of_a_retry_yields_before_a_write_timeout(self):
-        self.db.close()
-        hasty, paths = self.open(shared=True, write_timeout=1.9), ["/unrelated", "/n"]
-
-        def function(tx):
-            tx.write_text("/copy", tx.read_text("/n"))
-            pool.submit(hasty.write_text, paths.pop(), "1").result()
-
-        with ThreadPoolExecutor(1) as pool:
-            self.open(shared=True).atomically(function)
-        self.assertEqual(hasty.listdir(), ["copy", "n", "unrelated"])
-
     def test_a_file_that_gets_a_few_bytes_keeps_its_turn(self):
         with ThreadPoolExecutor(1) as pool, self.db.transaction(exclusive=True) as tx, tx.open("/slow", "w") as file:
             other = pool.submit(self.db.transaction, exclusive=True, timeout=23)

@@ -128,7 +128,7 @@ typedef uint64_t stardust_document; /* an immutable value; stardust_document_rel
 typedef uint64_t stardust_stream;   /* an upload or a reader; stardust_stream_close */
 typedef uint64_t stardust_snapshot; /* the tree at a revision; stardust_snapshot_release */
 typedef uint64_t stardust_batch;    /* a transaction; stardust_batch_release */
-typedef uint64_t stardust_retry;    /* the tries of a transaction; stardust_retry_release */
+typedef uint64_t stardust_retry;    /* a transaction's deadline; stardust_retry_release */
 typedef uint64_t stardust_search;   /* a query under way; stardust_search_release */
 typedef uint64_t stardust_hold;     /* writes held; stardust_hold_release */
 typedef uint64_t stardust_cancel;   /* stops calls; stardust_cancel_release */
@@ -544,22 +544,16 @@ stardust_result stardust_batch_read_file(stardust_batch batch, const char *path,
 typedef stardust_result (*stardust_build_fn)(void *context, stardust_batch batch);
 
 /*
- * Calls build with a new batch, and commits that unless build returns a failure.
- * After stale_revision it begins again, so build must have no other effect than its
- * edits. The first try locks nothing. A later one waits for its turn, and other writers
- * then wait for it for at most two seconds. The last call of build is the committed one.
+ * Waits for its turn as stardust_db_batch_exclusive does, calls build once with that
+ * batch, and commits it unless build returns a failure. build must write through the
+ * batch: its other writes to the database return STARDUST_INVALID_ARGUMENT.
  *
- * It returns the last conflict when the milliseconds are over, and at once one that
- * another try cannot get past. The milliseconds also end a wait for a holder. With 0 it
- * tries for 30 seconds, and waits without a limit. revision is as for
- * stardust_batch_commit.
- *
- * A stream that one call of build has read is used up in the next. For an upload, use
- * stardust_db_batch_exclusive.
+ * The milliseconds limit the whole call, with its waits for the turn and for a holder.
+ * 0 sets no limit. revision is as for stardust_batch_commit.
  */
 stardust_result stardust_db_atomically(stardust_db db, stardust_build_fn build, void *context, int64_t milliseconds, int64_t *revision);
 
-/* Deprecated: stardust_db_retry takes turns. Gives a pause to make after this batch's
+/* Deprecated: use an exclusive batch. Gives a pause to make after this batch's
  * conflict, which follows a number of earlier ones. Gives -1 if another try cannot get
  * past the conflict. */
 stardust_result stardust_batch_backoff(stardust_batch batch, int32_t conflicts, int64_t *microseconds);
@@ -582,9 +576,8 @@ stardust_result stardust_db_batch_exclusive(stardust_db db, stardust_cancel canc
 
 /*
  * stardust_db_atomically for a program that cannot be called back. stardust_retry_next
- * gives the batch of the first try, and after each stale_revision that of the next. The
- * program commits and releases each. When there is no next try, it returns
- * STARDUST_CONFLICT stale_revision. stardust_retry_release also ends the last batch.
+ * waits for the turn and gives the batch, which the program commits and releases. A second
+ * call returns STARDUST_CONFLICT stale_revision. stardust_retry_release also ends the batch.
  */
 stardust_result stardust_db_retry(stardust_db db, int64_t milliseconds, stardust_retry *retry);
 stardust_result stardust_retry_next(stardust_retry retry, stardust_batch *batch);
@@ -717,8 +710,7 @@ stardust_result stardust_batch_peek(stardust_batch batch, const char *path, star
  * A database is free if a write would wait only for its own flush: no other write is under way,
  * and it is neither a guest nor live. With STARDUST_IF_FREE too, stardust_db_batch_exclusive, and
  * a short stardust_batch_commit, return a job only if the database is not free. A short commit has
- * up to 100 edits and 256 KiB, no recursive removal and no listing. The first stardust_retry_next
- * then returns no job.
+ * up to 100 edits and 256 KiB, no recursive removal and no listing.
  *
  * With STARDUST_BACKGROUND, a failed edit leaves its batch's content for stardust_batch_release to free.
  */

@@ -18,6 +18,7 @@ import (
 	"github.com/stardustdb/stardust/gateway/grant"
 	"github.com/stardustdb/stardust/internal/base/dust"
 	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/inside"
 )
 
 // patchRequest says how to change the attributes of several nodes.
@@ -56,7 +57,7 @@ func (h *Handler) patchSeveral(ctx context.Context, in *patchRequest) error {
 	if err := in.readTyped(now); err != nil {
 		return err
 	}
-	_, err = h.currentTree(ctx).Atomically(func(b *stardust.Batch) error {
+	_, err = inside.Of(h.currentTree(ctx)).RetryBatch(func(b *stardust.Batch) error {
 		for _, path := range paths {
 			patch, err := in.patchFor(grant.From(ctx), b, path)
 			if err == nil {

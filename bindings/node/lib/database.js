@@ -8,6 +8,7 @@
 /** @import { TransactionContext } from "./transaction" */
 
 const { pipeline } = require("node:stream/promises");
+const { clearTimeout, setTimeout } = require("node:timers");
 const {
   branchArguments, bytesOf, conditionsOf, deleteBranchFlags, expectedOf, int32, integer, isDateOrSnapshot, isIterableContent, localPath, mergeOptions, mkdirFlags, notAState, optionsOf, patchText,
   plainOptions, renameFlags, revisionOf, rmFlags, text, timeoutOf, warnOfUnknownOptions, warnOfUnknownReadOptions, writeArguments, wrongType, wrongValue,
@@ -26,7 +27,6 @@ const { Opened, openAsync, openSync } = require("./opening");
 const { Snapshot } = require("./snapshot");
 const { writeStream } = require("./streams");
 const { Transaction } = require("./transaction");
-const { exclusiveBatch, retryOnConflict } = require("./tries");
 const { ended, warnOfUnfinished } = require("./unfinished");
 const { View } = require("./view");
 const { abortable, silentWatch, watched } = require("./watch");
@@ -36,6 +36,7 @@ const WRITES = ["create", "update", "move", "remove"]; // operations of the obje
 // How many entries of the log the first call fetches, and any call at most.
 const FIRST_ENTRIES = 32;
 const MOST_ENTRIES = 2048;
+const SHORTEST_WAIT = 50; // milliseconds; a guest needs a round trip to the holder even if the write lock is free
 
 /** @implements {api.Database} */
 class Database extends View {
@@ -132,7 +133,7 @@ class Database extends View {
   }
 
   /**
-   * Runs a write by path, after checking that it cannot deadlock with the caller's own transaction.
+   * Runs a write by path, unless the caller is inside a transaction.
    * @template T
    * @param {string} path
    * @param {(handle: number) => Promise<T>} call
@@ -168,11 +169,22 @@ class Database extends View {
     return this.track(this.#withWriter(this.live(), options, guarded, new Lane()));
   }
 
+  /**
+   * Waits for the write lock, and returns an exclusive batch.
+   * @param {Writer} writer
+   * @param {number} [timeout] in milliseconds
+   * @returns {Promise<number>}
+   */
+  #exclusiveBatch(writer, timeout) {
+    if (timeout === undefined) return writer.callIn(this.#lane, c.db_batch_exclusive, writer.handle, 0, 0, null);
+    return writer.call(c.db_batch_exclusive, writer.handle, 0, Math.max(timeout, SHORTEST_WAIT), null); // skips the queue, which has no timeout
+  }
+
   /** @type {api.Database["transaction"]} */
   async transaction(build, options) {
     warnOfUnknownOptions(options, "exclusive", "message", ...(options?.exclusive ? ["timeout"] : []));
     return this.#transact(options, Boolean(options?.exclusive), async (writer, context) => {
-      const batch = await (options?.exclusive ? exclusiveBatch(writer, this.#lane, timeoutOf(options.timeout)) : writer.call(c.db_batch, writer.handle, 0, null));
+      const batch = await (options?.exclusive ? this.#exclusiveBatch(writer, timeoutOf(options.timeout)) : writer.call(c.db_batch, writer.handle, 0, null));
       return (await Transaction.run(batch, context, build)).revision;
     });
   }
@@ -181,15 +193,22 @@ class Database extends View {
   async exclusively(build, options = {}) {
     warnOfUnknownOptions(options, "timeout", "message");
     const { value } = await this.#transact(options, true, async (writer, context) =>
-      Transaction.run(await exclusiveBatch(writer, this.#lane, timeoutOf(options.timeout)), context, build));
+      Transaction.run(await this.#exclusiveBatch(writer, timeoutOf(options.timeout)), context, build));
     return value;
   }
 
   /** @type {api.Database["atomically"]} */
   async atomically(build, options = {}) {
     warnOfUnknownOptions(options, "timeout", "message");
-    const { value } = await this.#transact(options, false, (writer, context) =>
-      retryOnConflict(writer, this.#lane, timeoutOf(options.timeout), (batch) => Transaction.run(batch, context, build)));
+    const timeout = timeoutOf(options.timeout);
+    const { value } = await this.#transact(options, true, async (writer, context) => {
+      const timer = timeout === undefined ? undefined : setTimeout(writer.abort, timeout);
+      try {
+        return await Transaction.run(await this.#exclusiveBatch(writer), context, build);
+      } finally {
+        clearTimeout(timer);
+      }
+    });
     return value;
   }
 
@@ -426,7 +445,7 @@ class Database extends View {
   /** @type {api.Database["merge"]} */
   async merge(from, into, options) {
     const values = [text(into, "path"), mergeOptions(options), 0];
-    this.#guard.beforeWrite();
+    if (!options?.dryRun) this.#guard.beforeWrite();
     return this.#historyCall(from, undefined, options, (writer) => writer.call(c.db_merge, writer.handle, from, ...values));
   }
 
@@ -493,7 +512,8 @@ class Database extends View {
 
   /** @type {api.Database["erase"]} */
   async erase(path, options) {
-    return this.#writeAtPath(path, () => this.#longWrite(plainOptions(options), (writer, given) => writer.call(c.db_erase, writer.handle, path, given, 0)));
+    if (!options?.dryRun) this.#guard.beforeWrite();
+    return this.atPath(path, () => this.#longWrite(plainOptions(options), (writer, given) => writer.call(c.db_erase, writer.handle, path, given, 0)));
   }
 
   /** @type {api.Database["changes"]} */

@@ -1,10 +1,10 @@
-// Notices the writes that a program makes on a database beside its own transaction.
+// Refuses the writes that a program makes on a database beside its own transaction.
 "use strict";
 
 const { AsyncLocalStorage } = require("node:async_hooks");
 const { wrongValue } = require("./arguments");
 
-/** @typedef {{guard: Guard, isExclusive: boolean, isBuilding: boolean, hasWarned: boolean}} Scope of one transaction */
+/** @typedef {{guard: Guard, isExclusive: boolean, isBuilding: boolean}} Scope of one transaction */
 /** @typedef {<T>(build: () => Promise<T>) => Promise<T>} Enter runs the program's part of a transaction */
 
 /**
@@ -17,7 +17,7 @@ const underWay = new Set();
 
 const enclosingTransactions = () => entered.getStore()?.filter((scope) => scope.isBuilding) ?? [];
 
-/** Checks the writes of one database for deadlocks. Each check throws ERR_INVALID_ARG_VALUE for a write that would wait for its own caller. */
+/** Checks the writes of one database. Each check throws ERR_INVALID_ARG_VALUE for a write that it refuses. */
 class Guard {
   #file;
 
@@ -34,15 +34,12 @@ class Guard {
     if (enclosingTransactions().some(this.#blocksWrites)) throw wrongValue("this write would wait for its caller's exclusive transaction; make it on tx, or after the transaction");
   }
 
-  /** Checks an ordinary write. Inside a transaction it warns once, since the write could pass for one of its edits. */
+  /** Checks an ordinary write. Inside a transaction it could pass for one of the edits, but would stay if the transaction failed. */
   beforeWrite() {
     this.beforeMaintenance();
-    const scope = enclosingTransactions().findLast(({ guard }) => guard === this);
-    if (!scope || scope.hasWarned) return;
-    scope.hasWarned = true;
-    process.emitWarning("this write is no part of the open transaction, and stays if that fails; make it on tx of: db.transaction((tx) => …)", {
-      type: "OutsideTransactionWarning", code: "STARDUST_OUTSIDE_TRANSACTION",
-    });
+    if (enclosingTransactions().some(({ guard }) => guard === this)) {
+      throw wrongValue("this write would not be part of the open transaction; make it on tx of: db.transaction((tx) => …), or after the transaction");
+    }
   }
 
   /** Checks a write that stops the event loop, and so every transaction of this thread. */
@@ -57,7 +54,7 @@ class Guard {
    * @param {(enter: Enter) => Promise<T>} run
    */
   async during(isExclusive, run) {
-    const scope = { guard: this, isExclusive, isBuilding: false, hasWarned: false };
+    const scope = { guard: this, isExclusive, isBuilding: false };
     underWay.add(scope);
     try {
       return await run((build) => {

@@ -82,8 +82,7 @@ class Transaction extends Reader {
     } finally {
       transaction.handle = 0;
       transaction.#order.close();
-      // A source may never end, so abort. That also stops retries, which would take the rest of the source for the
-      // whole file.
+      // A source may never end, so abort.
       if (transaction.#uploads.size > 0) writer.abort();
       await Promise.allSettled([onPool(c.batch_release, batch), ...transaction.#uploads]);
     }

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 import os
 import sys
 import threading
@@ -39,7 +40,7 @@ from ._opening import Handle, Opening, close_database, reopen_lock, seconds
 from ._raw import File, SmallFile, Upload, open_to_read
 from ._snapshot import Snapshot, is_path, name_of
 from ._stream import PIECE, Stream
-from ._transaction import Transaction, Writable, atomically, branch_arguments, entered, not_inherited
+from ._transaction import Transaction, Writable, branch_arguments, entered, not_inherited
 from ._types import (
     Attributes,
     Branch,
@@ -69,7 +70,7 @@ from ._waits import Waits, may_block
 from ._watch import Cancel, OnProblem, OnProgress
 
 _WRITES = "create", "update", "move", "remove"  # operations of the objects plugin
-_OUTSIDE_TRANSACTION = "this write would not be part of the open transaction; make it on tx of: with db.transaction() as tx"
+_OUTSIDE_TRANSACTION = "this write would not be part of the open transaction; make it on tx of: with db.transaction() as tx, or after the transaction"
 
 _T = TypeVar("_T")
 
@@ -279,7 +280,7 @@ class Database(Writable):
         if operation not in _WRITES:
             return super().call(operation, request)
         with document(request) as given:
-            return self._write(self._writable_with_warning(), c.db_plugin_call, b"objects", text(operation, "operation"), given)
+            return self._write(self._writable(), c.db_plugin_call, b"objects", text(operation, "operation"), given)
 
     def _create_file(self, name: bytes, flags: int, options: WriteOptions) -> Upload:
         waits = self._waits(self._writable())
@@ -327,26 +328,25 @@ class Database(Writable):
         wait until it ends, so it meets no conflict from them. Its caller's own writes outside it raise ValueError,
         except put and upload. It raises TimeoutError if it has waited for timeout seconds, or else for write_timeout.
 
-        The message describes the commit in the log.
+        The message describes the commit in the log. Inside another transaction of this database it raises ValueError.
         """
         transaction = self._new_transaction(exclusive, timeout, message)
         transaction._waits.skips_jobs = may_block(self._opening.write_timeout)
         return transaction._begin_in_turn(timeout) if exclusive else transaction._begin()
 
     def atomically(self, function: Callable[[Transaction], _T], *, timeout: float | None = None, message: str = "") -> _T:
-        """Calls a function with a transaction, commits that, and returns the function's result.
+        """Waits for the write lock, calls a function once with an exclusive transaction, commits that, and returns the function's result.
 
-        If another writer has changed what the transaction read, it waits for its turn and calls the function again.
-        So the function must have no other effect than its edits. A stream that one try has read is used up in the next:
-        store an upload first, with put or upload, and only name it here.
-
-        After timeout seconds it raises the last conflict. The timeout also ends a wait, as write_timeout does.
-        Without one, it tries for 30 seconds. The message describes the commit in the log.
-
-        Inside another transaction of this database it raises ValueError, since it would commit by itself.
+        timeout is in seconds. It ends the wait for the lock, and each later wait as write_timeout does, with TimeoutError.
+        The message describes the commit in the log.
         """
-        self._writable()
-        return atomically(self, function, seconds(timeout, "timeout"), message)
+        if inspect.iscoroutinefunction(function):
+            raise TypeError("function: it must not be async, since the transaction would end before it runs")
+        limits = [limit for limit in (seconds(timeout, "timeout"), self._opening.write_timeout) if limit is not None]
+        shortest = min(limits, default=None)
+        with self.transaction(exclusive=True, timeout=shortest, message=message) as transaction:
+            transaction._waits.timeout = shortest
+            return function(transaction)
 
     def track_commits(self) -> ContextManager[list[int]]:
         """Collects the revisions that this thread or task makes in this database: with db.track_commits() as commits.
@@ -356,7 +356,7 @@ class Database(Writable):
         return track(self)
 
     def _entered_transactions(self) -> list[Transaction]:
-        inside = [one for one in entered.get() if one._database is self and one._handle and not one._is_ending]
+        inside = [one for one in entered.get() if one._database is self and one._handle and not one._failure and not one._is_ending]
         return inside and not_inherited(inside)
 
     def _writable(self) -> int:
@@ -366,19 +366,6 @@ class Database(Writable):
         self._before_write()
         if self._entered_transactions():
             raise invalid(_OUTSIDE_TRANSACTION)
-        return self._upload_handle()
-
-    def _writable_with_warning(self, stacklevel: int = 3) -> int:
-        """Returns the handle for a write that release 0.5 allowed inside a transaction's with statement.
-
-        There it only warns. Inside atomically it raises, since each retry would repeat the write.
-        """
-        self._before_write()
-        inside = self._entered_transactions()
-        if any(one._is_retried for one in inside):
-            raise invalid(_OUTSIDE_TRANSACTION)
-        if inside:
-            warnings.warn("this write is no part of the open transaction, and stays if that fails", stacklevel=stacklevel)
         return self._upload_handle()
 
     def write_bytes(
@@ -701,13 +688,13 @@ class Database(Writable):
 
     def set_tag(self, name: str, revision: Revision = "latest") -> None:
         """Names a revision, which forget then keeps. A tag that exists is moved."""
-        handle = self._writable_with_warning()
+        handle = self._writable()
         with self.as_of(revision) as kept:  # the snapshot pins the revision until the tag does
             self._write(handle, c.db_set_tag, text(name, "name"), kept.revision())
 
     def remove_tag(self, name: str) -> None:
         """Removes a tag. Its revision stays until it is forgotten."""
-        self._write(self._writable_with_warning(), c.db_remove_tag, text(name, "name"))
+        self._write(self._writable(), c.db_remove_tag, text(name, "name"))
 
     def tags(self) -> list[Tag]:
         """Returns the tags in the order of their names."""
@@ -755,7 +742,7 @@ class Database(Writable):
         """
         source = local_path(path)
         watch = self._watch(progress, problem, cancel)
-        with document(options) as given, Bound(self._wait_for_transactions(self._writable_with_warning())) as bound:
+        with document(options) as given, Bound(self._wait_for_transactions(self._writable())) as bound:
             if is_path(into):
                 report = watch.run(c.db_import_path, bound._handle, source, text(os.fspath(cast(Path, into)), "into"), given)
             else:

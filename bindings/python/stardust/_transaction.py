@@ -2,20 +2,17 @@
 
 from __future__ import annotations
 
-import inspect
 import os
-import re
 import sys
 import threading
 import weakref
-from contextlib import closing, contextmanager
+from contextlib import contextmanager
 from contextvars import ContextVar
 from ctypes import byref, c_uint64
-from typing import IO, TYPE_CHECKING, Any, Callable, Iterable, Iterator, Mapping, TypeVar, cast
+from typing import IO, TYPE_CHECKING, Any, Callable, Iterable, Iterator, Mapping, cast
 
 from . import _pool
 from ._calls import (
-    Owner,
     as_bytes,
     conditions,
     done,
@@ -37,14 +34,12 @@ from ._snapshot import Snapshot, View, name_of
 from ._stream import PIECE
 from ._types import Attributes, Branch, Bytes, Merged, NewAttributes, Node, Path, Revision, WriteOptions
 from ._view import take_buffer, this_thread
-from ._waits import Waits, blocked_loop, lock_holders, may_block
+from ._waits import Waits, blocked_loop, lock_holders
 
 if TYPE_CHECKING:
     from typing_extensions import Self
 
 _SHORTEST_WAIT = 50  # milliseconds; a guest needs a round trip to the holder even if the write lock is free
-
-_T = TypeVar("_T")
 
 # The transactions whose with statements this thread or task is in.
 entered: ContextVar[tuple[Transaction, ...]] = ContextVar("entered", default=())
@@ -92,7 +87,7 @@ class Writable(View):
     def as_of(self, revision: Revision) -> Snapshot:
         raise NotImplementedError
 
-    def _writable_with_warning(self, stacklevel: int = 3) -> int:
+    def _writable(self) -> int:
         raise NotImplementedError
 
     def _revision_of(self, at: Revision | Snapshot) -> Revision:
@@ -131,7 +126,7 @@ class Writable(View):
         """Returns a transaction that has not begun yet."""
         if seconds(timeout, "timeout") is not None and not exclusive:
             raise invalid("timeout: only an exclusive transaction waits for its turn")
-        waits = Waits(self._writable_with_warning(stacklevel=4), self._opening.write_timeout)
+        waits = Waits(self._writable(), self._opening.write_timeout)
         transaction = Transaction(self, waits, message)
         transaction._is_exclusive = exclusive
         return transaction
@@ -187,14 +182,13 @@ class Transaction(Opener):
     that raises ends the transaction. Any thread may add edits.
 
     Its reads see one revision, with its own edits. The commit raises an Error with the code
-    stale_revision if another writer has changed what they saw. Database.atomically then tries again.
+    stale_revision if another writer has changed what they saw. An exclusive transaction keeps such writers waiting.
 
     The edits take the keywords of `Database`'s writes. After the commit, `revision` is its number, or 0 if nothing changed.
     """
 
     _prefix = "batch_"
     revision = 0  # the committed revision; 0 if nothing changed
-    _is_retried = False  # whether atomically runs the transaction again after a conflict
     _is_exclusive = False
     _is_async = False  # whether stardust.aio closes the transaction, off the loop's thread
     _is_waiting = False  # whether the transaction is waiting for the write lock
@@ -255,8 +249,7 @@ class Transaction(Opener):
     def _end(self, handle: int) -> None:
         c.batch_release(handle)
         lock_holders.discard(self._waits)
-        if not self._is_retried:
-            self._waits.close()
+        self._waits.close()
 
     def __enter__(self) -> Self:
         try:
@@ -319,9 +312,10 @@ class Transaction(Opener):
         return self.revision
 
     def _commit_and_go_on(self) -> None:
-        """Commits the edits so far, and begins a new batch within the same attempt of atomically."""
+        """Commits the edits so far, and waits for the write lock again, so that other writers get their turn."""
         self.commit()
-        self._begin()
+        self._waits = Waits(self._database._writer(), self._waits.timeout)
+        self._begin_in_turn(None)
 
     def _edit(self, path: Path) -> _Edit:
         self._live()
@@ -526,40 +520,3 @@ class _Edit:
             if failure.code == "changed_since":  # a merge has added nothing, and its caller may settle the conflicts
                 return
         self._transaction._fail(failure)
-
-
-class _Retry(Owner):
-    """Owns the library's retry state for one call of atomically."""
-
-    def _end(self, handle: int) -> None:
-        c.retry_release(handle)
-
-
-def atomically(database: Writable, function: Callable[[Transaction], _T], timeout: float | None, message: str = "") -> _T:
-    """Implements Database.atomically. The library decides whether there is another try, and when."""
-    if inspect.iscoroutinefunction(function):
-        raise TypeError("function: it must not be async, since the transaction would end before it runs")
-    with Waits(database._writer(), database._opening.write_timeout) as waits, closing(_Retry()) as retry:
-        waits.skips_jobs = may_block(waits.timeout)
-        retry._handle = waits.handle(c.db_retry, 0 if timeout is None else max(milliseconds(timeout), 1))
-        conflict: Error | None = None
-        while True:
-            transaction = Transaction(database, waits, message)
-            transaction._is_retried = True
-            try:
-                transaction._handle = waits.call(c.retry_next, retry._handle, None, undo=c.batch_release)
-            except Error as error:
-                if conflict and error.code == "stale_revision":
-                    raise conflict from None
-                raise
-            try:
-                with transaction:
-                    return function(transaction)
-            except Error as error:
-                if conflict and error.code == "timed_out" and not waits.timed_out:  # atomically's own timeout has passed, not write_timeout
-                    raise conflict from error
-                if error.code == "used_up":  # quote the path as Python's own errors do
-                    error.strerror = re.sub('"(.*)" would be empty', r"'\1' would be empty", str(error))
-                if error.code != "stale_revision" or transaction.revision:  # the function may have committed the transaction itself
-                    raise
-                conflict = error

@@ -38,7 +38,7 @@ from ._lending import Loan, before_exit, borrow
 from ._opening import seconds
 from ._raw import Opener
 from ._snapshot import Snapshot
-from ._transaction import Transaction, atomically
+from ._transaction import Transaction
 from ._types import NewAttributes, Path, Revision
 from ._view import this_thread
 
@@ -132,8 +132,7 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
         if not self._has_file():
             raise FileNotFoundError(self._database)  # instead of creating an empty database
         with self._borrow(write=True) as db:
-            db._writable_with_warning()
-            atomically(db, lambda batch: change(Edits(batch, self._with_view(batch), is_single=True)), None)
+            db.atomically(lambda batch: change(Edits(batch, self._with_view(batch), is_single=True)))
 
     def _has_file(self) -> bool:
         return not isinstance(self._database, str) or os.path.exists(self._database)

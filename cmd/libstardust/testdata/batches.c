@@ -1,9 +1,9 @@
-/* Batches that read, calls that run them again, and jobs. */
+/* Batches that read, calls that take the write lock for them, and jobs. */
 #include "common.h"
 
 struct counting {
 	stardust_db db;
-	int calls, disturbed; /* another writer comes between in so many calls */
+	int calls;
 };
 
 static stardust_result count_up(void *context, stardust_batch batch) {
@@ -12,13 +12,14 @@ static stardust_result count_up(void *context, stardust_batch batch) {
 	char digit;
 	stardust_result failed = stardust_batch_read_file(batch, "/count", &digit, 1, &version);
 	if (failed) return failed;
-	if (c->calls++ < c->disturbed) OK(stardust_db_write_file(c->db, "/count", c->calls % 2 ? "4" : "5", 1, 0));
+	c->calls++;
+	FAILS(STARDUST_INVALID_ARGUMENT, stardust_db_write_file(c->db, "/count", "5", 1, 0)); /* it would wait for itself */
 	digit++;
 	return stardust_batch_write_file(batch, "/count", &digit, 1, 0, 0);
 }
 
-static void retries(stardust_db db) {
-	struct counting c = {db, 0, 2};
+static void atomically(stardust_db db) {
+	struct counting c = {db, 0};
 	stardust_version version;
 	int64_t revision = 0;
 	char digit;
@@ -27,7 +28,7 @@ static void retries(stardust_db db) {
 	OK(stardust_db_write_file(db, "/count", "0", 1, 0));
 	OK(stardust_db_atomically(db, count_up, &c, 0, &revision));
 	OK(stardust_db_read_file(db, "/count", &digit, 1, &version));
-	EXPECT(c.calls == 3 && digit == '6' && version.revision == revision);
+	EXPECT(c.calls == 1 && digit == '1' && version.revision == revision);
 }
 
 static void phantom(stardust_db db) {
@@ -94,28 +95,23 @@ static void exclusive(stardust_db db) {
 }
 
 static void tries(stardust_db db) {
-	struct counting c = {db, 0, 1};
+	struct counting c = {db, 0};
 	stardust_retry retry = 0;
 	stardust_batch batch = 0;
-	int again;
 	OK(stardust_db_retry(db, 0, &retry));
-	for (again = 1; again >= 0; again--) {
-		OK(stardust_retry_next(retry, &batch));
-		OK(count_up(&c, batch));
-		if (again) FAILS(STARDUST_CONFLICT, stardust_batch_commit(batch, NULL));
-		else OK(stardust_batch_commit(batch, NULL));
-		stardust_batch_release(batch);
-	}
+	OK(stardust_retry_next(retry, &batch));
+	OK(count_up(&c, batch));
+	OK(stardust_batch_commit(batch, NULL));
+	stardust_batch_release(batch);
+	FAILS(STARDUST_CONFLICT, stardust_retry_next(retry, &batch));
 	stardust_retry_release(retry);
 
 	OK(stardust_db_retry(db, 0, &retry));
 	OK(stardust_retry_next(retry, &batch));
-	OK(stardust_batch_require(batch, "/count", 1));
-	OK(stardust_db_make_directory(db, "/elsewhere", 0));
-	FAILS(STARDUST_CONFLICT, stardust_batch_commit(batch, NULL));
-	stardust_batch_release(batch);
-	FAILS(STARDUST_CONFLICT, stardust_retry_next(retry, &batch)); /* the condition was stale before */
 	stardust_retry_release(retry);
+	OK(stardust_db_make_directory(db, "/elsewhere", 0)); /* the turn has ended */
+	FAILS(STARDUST_CLOSED, stardust_batch_make_directory(batch, "/late", 0));
+	stardust_batch_release(batch);
 }
 
 static void entities(stardust_db db) {
@@ -144,7 +140,7 @@ void batches(const char *dir, const char *argument) {
 	(void)argument;
 	snprintf(path, sizeof path, "%s/batches.stardust", dir);
 	db = open_objects(path);
-	retries(db);
+	atomically(db);
 	phantom(db);
 	jobs(db);
 	exclusive(db);

@@ -64,7 +64,6 @@ const (
 	CodeInUse       = "in_use"
 	CodeNotWritten  = "not_written"
 	CodeNoHolder    = "no_holder"
-	CodeUsedUp      = "used_up"
 
 	CodeEmptySource     = "empty_source"
 	CodeOtherHost       = "other_host"
