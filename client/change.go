@@ -34,6 +34,8 @@ type Commit struct {
 	Author   string // the user or token that made it, if that is known
 	// Attributes has, by the entity of a change, the names of the attributes that were set or removed.
 	Attributes map[int64][]string
+	// Merges has the paths of the merges that it made. Only those who see the whole database are told.
+	Merges []struct{ Source, Target string }
 
 	// Only [Client.Runs] sets these.
 	First         int64 // the revision of the run's first commit

@@ -50,6 +50,9 @@ type Changes struct {
 	// Attributes has, by the entity of a listed change, the sorted names of the attributes that were set or removed.
 	// It omits new and removed nodes. Beside new content or a move, it names only a program's attributes and the tags.
 	Attributes map[int64][]string
+	// Merges has the merges whose targets lie at, above or beneath the scope's path. Their paths are absolute, and may lie
+	// outside the scope.
+	Merges []LoggedMerge
 }
 
 // ChangesOptions are the options of [ChangesOf]. A nil pointer means the zero value.
@@ -129,10 +132,13 @@ func changesOf(ctx context.Context, db *stardust.DB, t *stardust.Transaction, op
 		all.Counts[c.Action]++
 		all.Total++
 	}
-	if moved && !t.Forgotten && (all.Total == 0 || before.visible == after.visible) {
-		err = all.addMoveOfAncestor(before, after, told, o.Limit)
+	if moved && (all.Total == 0 || before.visible == after.visible) {
+		if err := all.addMoveOfAncestor(t, before, after, told, o.Limit); err != nil {
+			return all, err
+		}
 	}
 	all.addAttributesOf(t)
+	all.Merges, err = mergesOf(t, old.Revision(), before, after)
 	return all, err
 }
 
@@ -169,19 +175,24 @@ func (all *Changes) addAttributes(more map[int64][]string) {
 
 // addMoveOfAncestor reports the scope's top node as created or removed, if a move of one of its ancestors has brought the
 // node to the scope's path or taken it away. told has the entities whose changes are counted already.
-func (all *Changes) addMoveOfAncestor(before, after *scopeView, told map[int64]bool, limit int) error {
+func (all *Changes) addMoveOfAncestor(t *stardust.Transaction, before, after *scopeView, told map[int64]bool, limit int) error {
 	old, errOld := before.top()
 	now, errNow := after.top()
 	err := cmp.Or(errOld, errNow)
 	if err != nil || old != nil && now != nil && old.Entity == now.Entity {
 		return err
 	}
-	if old != nil && !told[old.Entity] {
+	hasLeft, errOld := hasMovedAncestor(t, old, before, after)
+	hasArrived, errNow := hasMovedAncestor(t, now, after, before)
+	if err := cmp.Or(errOld, errNow); err != nil {
+		return err
+	}
+	if hasLeft && !told[old.Entity] {
 		all.List = slices.Insert(all.List, 0, Change{Action: Removed, Record: *old})
 		all.Counts[Removed]++
 		all.Total++
 	}
-	if now != nil && !told[now.Entity] {
+	if hasArrived && !told[now.Entity] {
 		all.List = append(all.List, Change{Action: Created, Record: *now})
 		all.Counts[Created]++
 		all.Total++
@@ -190,6 +201,31 @@ func (all *Changes) addMoveOfAncestor(before, after *scopeView, told map[int64]b
 		all.List = all.List[:min(len(all.List), limit)]
 	}
 	return nil
+}
+
+// hasMovedAncestor reports whether a transaction is the reason why a node, which may be nil, has its path in one view
+// and not in the other. Several forgotten transactions may lie between the views, and only one must tell of the
+// difference. That is the one which gave the nearest moved directory its name, or else its parent.
+func hasMovedAncestor(t *stardust.Transaction, node *stardust.Record, in, other *scopeView) (bool, error) {
+	if node == nil {
+		return false, nil
+	}
+	for entity := node.Entity; entity != 0; {
+		here, errHere := in.tree.Get(entity)
+		there, errThere := other.tree.Get(entity)
+		if errHere != nil || errThere != nil && !reads.IsAbsent(errThere) {
+			return false, cmp.Or(errHere, errThere)
+		}
+		differing := attributeName
+		if here.Name == there.Name {
+			differing = attributeParent
+		}
+		if errThere != nil || here.Name != there.Name || here.Parent != there.Parent {
+			return slices.ContainsFunc(t.Facts, func(f stardust.Fact) bool { return f.Entity == entity && f.Attribute == differing }), nil
+		}
+		entity = here.Parent
+	}
+	return !t.Forgotten, nil // nothing has moved, but only one of the views is visible
 }
 
 // unknownParent is the parent of a changed node if the commit's facts do not name the parent.

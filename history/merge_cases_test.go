@@ -62,36 +62,38 @@ func TestASkippedPathIsRelativeOrOfEitherSide(t *testing.T) {
 	}
 }
 
-func TestAMergeNamesTheSkipsThatMatchNothing(t *testing.T) {
+func TestAMergeRefusesASkipThatOnlyMatchesAsAPattern(t *testing.T) {
 	s := newStory(t)
-	s.tell(worked + "rm try/b; put app/own 1; put try/d/secret 1")
-	skip := []string{"*.env", "a", "b", "own", "secret", "/try/d", ".", "a/beneath"}
-	for _, isDry := range []bool{true, false} {
-		merged, err := history.Merge(t.Context(), s.db, "try", "app", history.MergeOptions{Skip: skip, DryRun: isDry})
+	s.tell(worked + "rm try/b; put app/own 1; put try/d/secret 1; put try/d/test.env 1")
+	for _, skip := range []string{"*.env", "secret", "d/*", "/try/**/*.env", "*.{env,key}", "?"} {
+		s.tell("merge try app skip=" + skip + " ! no patterns")
+	}
+	for _, skip := range [][]string{{".git", "*.key", "a", "b", "own", ".", "a/beneath", "/secret", "[x"}, {"/try/d", "*.env"}} {
+		_, err := history.Merge(t.Context(), s.db, "try", "app", history.MergeOptions{Skip: skip, DryRun: true})
 		kit.Must(t, err)
-		want(t, merged.UnmatchedSkips, "*.env", "secret", "a/beneath")
 	}
 }
 
-func TestAMergeNamesTheRemovedFilesThatTheTargetHasRenamed(t *testing.T) {
-	for steps, kept := range map[string]string{
-		"mv app/d app/e": "[{/app/e/key /try/d/key}]",
-		"mv app/d/key app/k; put app/k 2; put z 1; forget":    "[{/app/k /try/d/key}]",
-		"mv app/d app/e; put app/e/t 2; mv app/e/t app/e/key": "[{/app/e/key /try/d/key}]",
-		"begin; mv app/d app/e":                               "[{/app/e/key /try/d/key}]",
-		"mv app/d app/e; mv app old; branch old app":          "[{/app/e/key /try/d/key}]",
-		"mv app/d app/e; rm app/e/key":                        "[]",
-		"mv app/d elsewhere":                                  "[]",
-		"rm app/d/key":                                        "[]",
+func TestARemovalOfWhatTheTargetHasRenamedIsAConflict(t *testing.T) {
+	for steps, renamed := range map[string]string{
+		"mv app/d app/e": "e/key",
+		"mv app/d/key app/k; put app/k 2; put z 1; forget":    "k",
+		"mv app/d app/e; put app/e/t 2; mv app/e/t app/e/key": "e/key",
+		"begin; mv app/d app/e":                               "e/key",
+		"mv app/d app/e; mv app old; branch old app":          "e/key",
+		"rm try/d; mv app/d app/e; rm app/e/key":              "e",
+		"mv app/d app/e; rm app/e/key":                        "",
+		"mv app/d elsewhere":                                  "",
+		"rm app/d/key":                                        "",
 	} {
 		s := newStory(t)
 		s.tell("put app/d/key 1; branch app try; rm try/d/key; " + steps)
-		if s.batch == nil {
-			s.tell("begin")
+		if renamed == "" {
+			s.tell("merge try app")
+			continue
 		}
-		merged, err := history.MergeInBatch(t.Context(), s.db, s.batch, "try", "app", history.MergeOptions{})
-		want(t, []string{fmt.Sprint(steps, merged.Kept, err)}, steps+kept+" <nil>")
-		s.tell("commit")
+		s.tell(fmt.Sprintf("merge try app ! the source removed it, and the target has it as %q now", renamed))
+		s.tell("delete try ! unmerged; merge try app skip=d; delete try")
 	}
 }
 

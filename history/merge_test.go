@@ -69,7 +69,7 @@ func TestTheRulesOfAMerge(t *testing.T) {
 		{"mv /d /e", "put /d/x 1", "", "a=A e/ e/x=1"},
 		{"mv /a /t & mv /d /a & mv /t /d", "", "", "a/ a/x=X d=A"},
 		{"patch /a " + time, "rm /a", "", "d/ d/x=X"},
-		{"rm /a", "mv /a /b", "", "b=A d/ d/x=X"},
+		{"rm /a", "mv /a /b", "a", "b=A d/ d/x=X"},
 		{"put /a 1 " + time, "patch /a " + mode, "", `a=1{"stardust/file":{"mode":"0600","mtime":"2020-01-01T00:00:00Z"}} d/ d/x=X`},
 		{`patch /a {"j":1} & patch /a ` + time, `put /a 1 {"k":2}`, "", `a=1{"j":1,"k":2} d/ d/x=X`},
 		{"put /a 1 & mv /d/x /x", "patch /a " + link + " & patch /d/x " + link, "", "a=1 d/ x=X" + link},

@@ -285,13 +285,7 @@ export interface MergeOptions extends Abortable {
 }
 
 /** What a merge has changed. commit is 0 if it made none, and at is the revision of the source that it merged. */
-export type Merged = Outcome & {
-  at: number;
-  /** The files that the source has removed, and that stay because the target has renamed them or their directories. */
-  kept?: { path: string; removed: string }[];
-  /** The paths of skip at which neither side has anything. skip takes no patterns. */
-  unmatchedSkips?: string[];
-};
+export type Merged = Outcome & { at: number };
 
 export interface DeleteBranchOptions extends Abortable {
   /** Also discards unmerged changes. */
@@ -321,7 +315,10 @@ export interface Run {
   message?: string;
   author?: string;
   command?: string;
+  /** The tags that name it. Those of branches are left out. */
   tags?: string[];
+  /** The merges that it made. A path is empty if no kept revision tells it. */
+  merges?: { source: string; target: string }[];
 }
 
 /** at has the original, by default the present tree. exclusive requires that the target is free. */

@@ -111,13 +111,14 @@ class Merges(Case):
         merged, entry = asyncio.run(use(stardust.aio.Database(self.db))), next(self.db.log())
         self.assertEqual((changes(merged), merged["commit"], entry["message"]), (["removed /app/b"], entry["revision"], "again"))
 
-    def test_a_merge_reports_kept_files_and_unmatched_skips(self):
-        self.db.write_text("/app/conf/key", "")
-        self.db.branch("/app", "/try")
-        self.db.remove("/try/conf/key")
-        self.db.rename("/app/conf", "/app/config")
-        merged = self.db.merge("/try", "/app", skip=["*.env"])
-        self.assertEqual((merged["kept"], merged["unmatchedSkips"]), ([{"path": "/app/config/key", "removed": "/try/conf/key"}], ["*.env"]))
+    def test_the_log_names_a_merge_and_no_tag_of_a_branch(self) -> None:
+        self.db.write_text("/app/key", "")
+        self.db.branch("/app", "/try", tag="alpha")
+        self.db.write_text("/try/key", "new")
+        self.db.merge("/try", "/app", skip=["*.env"])
+        log = self.db.log()
+        self.assertEqual(log[0]["merges"], [{"source": "/try", "target": "/app"}])
+        self.assertEqual([entry for entry in log if "tags" in entry], [])
 
     def test_a_branch_is_reviewed_merged_again_and_deleted(self):
         db = self.db

@@ -81,8 +81,6 @@ func parseMergeOptions(text *C.stardust_const_char) (o history.MergeOptions, _ e
 func mergeResult(merged history.Merged, err error) C.stardust_result {
 	return valueOrConflictsResult(struct {
 		outcomeJSON
-		At             int64              `json:"at"`
-		Kept           []history.KeptFile `json:"kept,omitempty"`
-		UnmatchedSkips []string           `json:"unmatchedSkips,omitempty"`
-	}{newOutcome(merged.Outcome), merged.At, merged.Kept, merged.UnmatchedSkips}, err)
+		At int64 `json:"at"`
+	}{newOutcome(merged.Outcome), merged.At}, err)
 }

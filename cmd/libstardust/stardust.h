@@ -928,7 +928,8 @@ stardust_result stardust_db_diff(stardust_db db, const char *path, stardust_snap
  * at most limit entries (0: all) that end before a revision (0: any). An entry is one
  * commit, or all commits of one command. It has revision, first (that of its first
  * commit), time, changes (the first 1000) and total (how many there are). It may have
- * message, author, command and tags.
+ * message, author, command, tags other than those of branches, and merges, each with the paths
+ * source and target.
  */
 stardust_result stardust_db_log(stardust_db db, const char *path, int64_t before, size_t limit, stardust_cancel cancel);
 
@@ -976,9 +977,7 @@ stardust_result stardust_batch_branch(stardust_batch batch, const char *from, co
  * Since version 1010, since may be left out, and options may be NULL.
  *
  * Returns commit and changes as stardust_db_take_back does, and the number of at.
- * The result may also have unmatchedSkips, the paths of skip at which neither side has anything,
- * and kept, the files that stay because into has renamed them, each with its path and the path
- * that from has removed.
+ * STARDUST_INVALID_ARGUMENT: no side has a path of skip, which as a pattern would match a change.
  * STARDUST_CONFLICT changed_since: nothing has changed, and the result's document has conflicts
  * (all relative paths) and details (each with path, and what source and target did).
  * STARDUST_CONFLICT no_base, catch_up: into cannot take the branch; the message says what to do.

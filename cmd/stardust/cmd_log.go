@@ -29,7 +29,6 @@ type logFlags struct {
 	commits bool
 	json    bool
 	sizeFormat
-	tags map[int64][]string // the tags of each revision
 }
 
 func newLogCommand(e *env) *cobra.Command {
@@ -89,14 +88,6 @@ that is at PATH now, or at the revision of --at.`,
 
 // printLog prints the history of the whole database.
 func (h *logFlags) printLog(ctx context.Context, e *env, s *open.Session, at *revisionFlag) error {
-	tags, err := s.DB.Tags()
-	if err != nil {
-		return err
-	}
-	h.tags = make(map[int64][]string, len(tags))
-	for _, tag := range tags {
-		h.tags[tag.Revision] = append(h.tags[tag.Revision], tag.Name)
-	}
 	options := history.LogOptions{From: h.from.number, Until: at.number, Last: h.last, Commits: h.commits || h.json}
 	if !h.all && !h.json {
 		options.Limit = maxPrintedChanges
@@ -124,15 +115,16 @@ func (h *logFlags) printEntry(e *env, entry *history.Entry) error {
 	}
 	if h.json {
 		return e.PrintJSON(struct {
-			Revision int64         `json:"revision"`
-			Time     time.Time     `json:"time"`
-			Message  string        `json:"message,omitempty"`
-			Tags     []string      `json:"tags,omitempty"`
-			Changes  []changeJSON  `json:"changes"`
-			Gone     bool          `json:"forgotten,omitempty"`
-			Run      *stardust.Run `json:"run,omitempty"`
-			Purged   int64         `json:"purged,omitempty"`
-		}{t.ID, t.Time, t.Message(), h.tags[t.ID], show, t.Forgotten, entry.Run, t.Purged()})
+			Revision int64                 `json:"revision"`
+			Time     time.Time             `json:"time"`
+			Message  string                `json:"message,omitempty"`
+			Tags     []string              `json:"tags,omitempty"`
+			Merges   []history.LoggedMerge `json:"merges,omitempty"`
+			Changes  []changeJSON          `json:"changes"`
+			Gone     bool                  `json:"forgotten,omitempty"`
+			Run      *stardust.Run         `json:"run,omitempty"`
+			Purged   int64                 `json:"purged,omitempty"`
+		}{t.ID, t.Time, t.Message(), entry.Tags, changes.Merges, show, t.Forgotten, entry.Run, t.Purged()})
 	}
 	e.Printf("revision %-8d %s  %s\n", t.ID, parse.FormatTime(t.Time.Local(), entry.Next), h.headline(e, entry))
 	for line := range strings.Lines(t.Message()) {
@@ -154,13 +146,17 @@ func (h *logFlags) printEntry(e *env, entry *history.Entry) error {
 // headline says in one line what a transaction did, and which tags name it.
 func (h *logFlags) headline(e *env, entry *history.Entry) string {
 	t, parts := &entry.Transaction, []string{}
+	for _, merge := range entry.Changes.Merges {
+		name := func(path string) string { return e.Name(cmp.Or(path, "a directory that is gone")) }
+		parts = append(parts, "merge of "+name(merge.Source)+" into "+name(merge.Target))
+	}
 	if text := summarizeChanges(entry.Changes.Counts); text != "" {
 		parts = append(parts, text)
 	}
 	if t.Purged() > 0 {
 		parts = append(parts, "purged "+ui.Plural(t.Purged(), "file or directory", "files and directories")+" from all revisions")
 	}
-	for _, name := range t.TagNames() {
+	for _, name := range entry.EditedTags() {
 		parts = append(parts, "tag "+name)
 	}
 	text := strings.Join(parts, ", ")
@@ -170,7 +166,7 @@ func (h *logFlags) headline(e *env, entry *history.Entry) string {
 	if t.Forgotten {
 		text += "  (forgotten)"
 	}
-	if names := h.tags[t.ID]; len(names) > 0 {
+	if names := entry.Tags; len(names) > 0 {
 		text += "  [" + strings.Join(names, ", ") + "]"
 	}
 	return text

@@ -50,12 +50,6 @@ To catch up with DEST, branch it anew, and merge BRANCH into the new branch.`,
 				if merged.Warning != "" {
 					e.Warn("warning: %s", merged.Warning)
 				}
-				for _, path := range merged.UnmatchedSkips {
-					e.Warn("warning: --skip %s matches nothing; it takes a whole path within %s, and no pattern", ui.Quote(path), ui.Quote(m.source))
-				}
-				for _, file := range merged.Kept {
-					e.Warn("warning: %s stays although %s was removed, because %s has renamed the file or its directory", ui.Quote(file.Path), ui.Quote(file.Removed), ui.Quote(m.target))
-				}
 				if status.HasCode(err, history.CodeCatchUp) {
 					return m.adviseOnCatchingUp(e, s, args[0])
 				}
@@ -85,12 +79,10 @@ func (m *mergeFlags) print(e *env, merged *history.Merged) error {
 			changes[i] = newDifference(&merged.Changes[i])
 		}
 		return e.PrintJSON(struct {
-			At             int64              `json:"at"`
-			Changes        []*difference      `json:"changes"`
-			Commit         int64              `json:"commit"`
-			Kept           []history.KeptFile `json:"kept,omitempty"`
-			UnmatchedSkips []string           `json:"unmatchedSkips,omitempty"`
-		}{merged.At, changes, merged.Commit, merged.Kept, merged.UnmatchedSkips})
+			At      int64         `json:"at"`
+			Changes []*difference `json:"changes"`
+			Commit  int64         `json:"commit"`
+		}{merged.At, changes, merged.Commit})
 	case len(merged.Changes) == 0 && merged.Commit == 0:
 		e.Printf("Nothing of %s is left to merge into %s.\n", source, target)
 	case m.DryRun:

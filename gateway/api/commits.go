@@ -28,17 +28,18 @@ type Change struct {
 
 // Commit is what one transaction did, by path.
 type Commit struct {
-	Revision   int64               `json:"revision"`
-	Time       time.Time           `json:"time" doc:"By the writer's clock; nothing is ordered by it."`
-	Author     string              `json:"author,omitempty" doc:"The user or token that made it. Links are not told."`
-	Changes    []Change            `json:"changes"`
-	More       int                 `json:"more,omitempty" doc:"How many changes are left out."`
-	Attributes map[string][]string `json:"attributes,omitempty" doc:"By the entity of a listed change: the names of the attributes that were set or removed, as far as the account may read them. New and removed nodes have none."`
+	Revision   int64                 `json:"revision"`
+	Time       time.Time             `json:"time" doc:"By the writer's clock; nothing is ordered by it."`
+	Author     string                `json:"author,omitempty" doc:"The user or token that made it. Links are not told."`
+	Changes    []Change              `json:"changes"`
+	More       int                   `json:"more,omitempty" doc:"How many changes are left out."`
+	Attributes map[string][]string   `json:"attributes,omitempty" doc:"By the entity of a listed change: the names of the attributes that were set or removed, as far as the account may read them. New and removed nodes have none."`
+	Merges     []history.LoggedMerge `json:"merges,omitempty" nullable:"false" doc:"The merges that it made, for those who see the whole database. A path is empty if no kept revision tells it."`
 
 	First      int64          `json:"first,omitempty" doc:"With runs=true: the revision of the run's first commit."`
 	Command    string         `json:"command,omitempty" doc:"With runs=true: what made the run, such as import."`
 	Host       string         `json:"host,omitempty" doc:"With runs=true: the machine that made the run."`
-	Tags       []string       `json:"tags,omitempty" nullable:"false" doc:"With runs=true: the revision's tags, for those who see the whole database."`
+	Tags       []string       `json:"tags,omitempty" nullable:"false" doc:"With runs=true: the revision's tags other than those of branches, for those who see the whole database."`
 	Message    string         `json:"message,omitempty" doc:"With runs=true: the run's message, for those who see the whole database."`
 	Counts     map[string]int `json:"counts,omitempty" doc:"With runs=true: how many changes have each action, also those that are left out."`
 	Incomplete bool           `json:"incomplete,omitempty" doc:"With runs=true: a run at this path was unfinished at the revision."`
@@ -51,6 +52,9 @@ func newCommit(ctx context.Context, t *stardust.Transaction, changes history.Cha
 	c := Commit{Revision: t.ID, Time: t.Time.UTC(), Changes: []Change{}, More: changes.Total - len(changes.List)}
 	if !isShareLinkRequest(ctx) {
 		c.Author = t.Author()
+	}
+	if !grant.From(ctx).Bounded() { // a branch may lie outside the account's directory
+		c.Merges = changes.Merges
 	}
 	for _, one := range changes.List {
 		c.Changes = append(c.Changes, Change{string(one.Action), one.Record.Entity, string(one.Record.Kind), one.Path, one.From, one.Record.Size})

@@ -37,9 +37,9 @@ from ._types import (
     Commit,
     Difference,
     Erased,
-    KeptFile,
     Key,
     LogEntry,
+    LoggedMerge,
     Match,
     Merged,
     News,
@@ -56,6 +56,6 @@ from ._watch import Cancel
 __all__ = [
     "CANCELED", "CLOSED", "CONFLICT", "EVALUATION_FAILED", "INVALID_ARGUMENT", "IO", "NOT_FOUND", "OK", "OUT_OF_MEMORY",
     "UNAVAILABLE", "Branch", "Cancel", "Change", "Commit", "DataDroppedWarning", "Database", "Difference", "Erased", "Error",
-    "KeptFile", "Key", "LogEntry", "Match", "Merged", "News", "Node", "Outcome", "Progress", "Restored", "Snapshot", "Stat", "Stay", "Stream", "Tag",
+    "Key", "LogEntry", "LoggedMerge", "Match", "Merged", "News", "Node", "Outcome", "Progress", "Restored", "Snapshot", "Stat", "Stay", "Stream", "Tag",
     "Transaction", "Version", "abi_version", "live_handles",
 ]

@@ -193,6 +193,18 @@ class Difference(Change, total=False):
     attributes: list[str]
 
 
+class LoggedMerge(TypedDict):
+    """A merge in the log. A path is empty if no kept revision tells it.
+
+    Attributes:
+        source: The path of the branch at that time.
+        target: The path of the directory that got the changes.
+    """
+
+    source: str
+    target: str
+
+
 class _LogEntry(TypedDict):
     revision: int
     first: int
@@ -213,13 +225,15 @@ class LogEntry(_LogEntry, total=False):
         message: What a transaction or an import said of it, if anything.
         author: The server's account that made it, if any.
         command: The command that made it, if any.
-        tags: The tags that name it, if any.
+        tags: The tags that name it, if any. Those of branches are left out.
+        merges: The merges that it made, if any.
     """
 
     message: str
     author: str
     command: str
     tags: list[str]
+    merges: list[LoggedMerge]
 
 
 class Restored(TypedDict):
@@ -248,35 +262,16 @@ class Outcome(TypedDict):
     changes: list[Difference]
 
 
-class KeptFile(TypedDict):
-    """A file that a merge's source has removed, and that stays because the target has renamed the file or its directory.
-
-    Attributes:
-        path: Its path in the target.
-        removed: The path that it had in the source.
-    """
-
-    path: str
-    removed: str
-
-
-class _Merged(Outcome):
-    at: int
-
-
-class Merged(_Merged, total=False):
+class Merged(Outcome):
     """What a merge has changed.
 
     Attributes:
         commit: The revision that it made, or 0 if it made none.
         changes: Its changes, in the order of their paths.
         at: The revision of the source that it merged.
-        kept: The files that stay although the source has removed them, if there are any.
-        unmatchedSkips: The paths of skip at which neither side has anything, if there are any. skip takes no patterns.
     """
 
-    kept: list[KeptFile]
-    unmatchedSkips: list[str]
+    at: int
 
 
 class Branch(TypedDict):

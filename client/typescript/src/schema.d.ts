@@ -1105,6 +1105,8 @@ export interface components {
             host?: string;
             /** @description With runs=true: a run at this path was unfinished at the revision. */
             incomplete?: boolean;
+            /** @description The merges that it made, for those who see the whole database. A path is empty if no kept revision tells it. */
+            merges?: components["schemas"]["LoggedMerge"][];
             /** @description With runs=true: the run's message, for those who see the whole database. */
             message?: string;
             /**
@@ -1114,7 +1116,7 @@ export interface components {
             more?: number;
             /** Format: int64 */
             revision: number;
-            /** @description With runs=true: the revision's tags, for those who see the whole database. */
+            /** @description With runs=true: the revision's tags other than those of branches, for those who see the whole database. */
             tags?: string[];
             /**
              * Format: date-time
@@ -1494,6 +1496,10 @@ export interface components {
              * @description The revision of the database that this shows; pass it as at for other parts.
              */
             revision: number;
+        };
+        LoggedMerge: {
+            source: string;
+            target: string;
         };
         Login: {
             password: string;

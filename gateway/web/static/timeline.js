@@ -53,6 +53,9 @@ async function tellOrigin(revision, line) {
   put(line, h('b', {}, 'moved'), ' here from ', h('a', { href: addressOf(origin, revision - 1) }, `/${origin}`), ', which has its earlier history');
 }
 
+/** Says which branches a commit has merged, if any. @param {import('./api.js').Commit} commit */
+const mergesOf = ({ merges = [] }) => merges.map(({ source }) => `merge of ${source || 'a folder that is gone'}`).join(', ');
+
 /** @param {import('./api.js').Commit | undefined} commit */
 function tell(commit) {
   const nothing = !complete ? '' : runs.length ? 'Before the first change here' : 'Nothing has changed here';
@@ -61,7 +64,7 @@ function tell(commit) {
   $('slider').setAttribute('aria-valuetext', $('when').textContent);
   $('undo').hidden = !commit || !total(commit) || !user.write;
   $('undo').onclick = () => commit && attempt(() => undo(commit));
-  $('summary').textContent = commit ? facts(commit.message, summary([commit])) : '';
+  $('summary').textContent = commit ? facts(mergesOf(commit), commit.message, summary([commit])) : '';
   $('all-changes').hidden = !commit || !total(commit);
   $('all-changes').onclick = () => commit && attempt(() => showAll(place.path, commit.revision));
   const changes = commit?.changes ?? [], more = Math.max(0, changes.length - mostListed) + (commit?.more ?? 0);
@@ -76,7 +79,7 @@ function tell(commit) {
 
 /** @param {import('./api.js').Commit} run @param {number} i @param {boolean} isCurrent */
 function row(run, i, isCurrent) {
-  const origin = facts(run.command, run.author ? `by ${run.author}` : run.host && `on ${run.host}`);
+  const origin = facts(mergesOf(run), run.command, run.author ? `by ${run.author}` : run.host && `on ${run.host}`);
   return h('li', {}, h('button', { type: 'button', 'aria-current': String(isCurrent), tabindex: isCurrent ? '0' : '-1', onclick: () => visit(run.revision) },
     h('time', {}, when(run.time)), origin && h('span', {}, origin), run.message && h('q', {}, run.message),
     ...(run.tags ?? []).map(tag => h('span', { class: 'tag' }, tag)),
