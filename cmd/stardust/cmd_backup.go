@@ -1,12 +1,10 @@
 package main
 
 import (
-	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -72,13 +70,15 @@ func directoryBackupAdvice(args []string) string {
 	file, dirs := "FILE", []string(nil)
 	for _, arg := range args {
 		if isLocalDirectory(arg) {
-			dirs = append(dirs, ui.ShellWord(pathWithOwnName(arg)))
+			dirs = append(dirs, pathWithOwnName(arg))
 		} else {
-			file = ui.ShellWord(open.Redacted(arg))
+			file = open.Redacted(arg)
 		}
 	}
-	sources := cmp.Or(strings.Join(dirs, " "), "DIR")
-	return "to back up a directory, run stardust import " + file + " " + sources + " --into / --delete"
+	if dirs == nil {
+		dirs = []string{"DIR"}
+	}
+	return "to back up a directory, run " + ui.Command(slices.Concat([]string{"import", file}, dirs, []string{"--into", "/", "--delete"})...)
 }
 
 // pathWithOwnName returns a form of a local path that --into stores apart from other directories, unlike "." or "..".

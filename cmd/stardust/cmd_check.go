@@ -99,7 +99,7 @@ programs do not, so check their buckets regularly.`,
 func (c *checkFlags) checkBucket(ctx context.Context, e *env, at open.Remote, other string) error {
 	f := fsckCommand{read: c.read, json: c.json}
 	if info, err := os.Stat(other); err == nil && info.IsDir() {
-		return ui.Usagef("a bucket is mended from a database file; run stardust import originals.stardust %s, and name that file", ui.ShellWord(other))
+		return ui.Usagef("a bucket is mended from a database file; run %s, and name that file", ui.Command("import", "originals.stardust", other))
 	}
 	if c.repair {
 		f.repair = other
@@ -115,7 +115,7 @@ func (c *checkFlags) checkFile(ctx context.Context, e *env, file, other string) 
 		e.Keys.AllowPlain(other)
 	}
 	damaged := false
-	next := "stardust check --repair " + ui.ShellWord(file)
+	next := ui.Command("check", "--repair", file)
 	err := e.Read(ctx, file, nil, func(s *open.Session) error {
 		report, err := runCheck(ctx, e, s, c.json)
 		damaged = report.Damaged > 0
@@ -129,7 +129,7 @@ func (c *checkFlags) checkFile(ctx context.Context, e *env, file, other string) 
 	case status.HasCode(err, stardust.CodeLogMissing) && !e.AcceptMissingLog:
 		return err
 	case status.HasCode(err, stardust.CodeLogMissing) && !c.repair:
-		return fmt.Errorf("%s; run stardust check --repair --accept-missing-log %s", describeDamage(err), ui.ShellWord(file))
+		return fmt.Errorf("%s; run %s", describeDamage(err), ui.Command("check", "--repair", "--accept-missing-log", file))
 	case err == nil && c.repair && e.AcceptMissingLog:
 		return e.Write(ctx, file, false, func(*open.Session) error { return nil }) // opening for writing makes the state without the lost log permanent
 	case !damaged && !unreadable || ctx.Err() != nil:
@@ -145,18 +145,18 @@ func (c *checkFlags) checkFile(ctx context.Context, e *env, file, other string) 
 
 // adviceAfterCheck returns the command to run for a damaged file.
 func adviceAfterCheck(ctx context.Context, db *stardust.DB, file string, report *stardust.CheckReport) string {
-	mend := "stardust check --repair " + ui.ShellWord(file)
+	mend := ui.Command("check", "--repair", file)
 	origin, _ := bucketdb.Origin(ctx, db) // an unreadable origin is left out of the advice
 	pushed, _ := bucketdb.Pushes(db)
 	switch {
 	case len(report.DamagedPayloads) == 0 && report.Missing > 0 && origin != "":
-		return "stardust clone --lazy " + ui.ShellWord(open.Redacted(origin)) + " new.stardust"
+		return ui.Command("clone", "--lazy", open.Redacted(origin), "new.stardust")
 	case len(report.DamagedPayloads) == 0 || open.IsBucket(origin):
 		return mend
 	}
 	for _, remote := range append(pushed, origin) {
 		if open.IsBucket(remote) || remote != "" && open.Exists(remote) {
-			return mend + " " + ui.ShellWord(open.Redacted(remote))
+			return ui.Command("check", "--repair", file, open.Redacted(remote))
 		}
 	}
 	return mend + ", followed by a backup or a directory with the original files if there is one"

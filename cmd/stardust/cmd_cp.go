@@ -65,8 +65,11 @@ func runCp(ctx context.Context, e *env, s *open.Session, at *revisionFlag, sourc
 			return err
 		}
 	}
-	copied, conflicts := placedSources{}, int64(0)
-	for i, pair := range pairs {
+	if err := refuseSameNames(sources, cleanPath); err != nil {
+		return err
+	}
+	conflicts := int64(0)
+	for _, pair := range pairs {
 		report, err := history.Copy(ctx, s.DB, from.Tree, pair.From, pair.To, &history.CopyOptions{Merge: true})
 		if err != nil {
 			return ui.About(absolutePath(pair.From), err)
@@ -75,7 +78,6 @@ func runCp(ctx context.Context, e *env, s *open.Session, at *revisionFlag, sourc
 			conflicts++
 			e.Notice("failed: %s", ui.Explain(conflict))
 		}
-		copied.add(e, pair.To, sources[i])
 	}
 	if conflicts > 0 {
 		return errors.New(ui.Plural(conflicts, "thing", "things") + " could not be copied; the others were")

@@ -115,7 +115,7 @@ func (d *difference) print(e *env, size *sizeFormat, asJSON bool) error {
 		line += "  (" + size.format(e, *n.Size) + ")"
 	}
 	names := slices.DeleteFunc(d.Attributes, func(name string) bool { return name == history.AttributeFile })
-	if len(names) > 0 && d.Change != history.Changed { // scripts rely on a changed file's line ending with its size
+	if len(names) > 0 {
 		line += "  " + e.Name(strings.Join(names, ", "))
 	}
 	e.Println(line)

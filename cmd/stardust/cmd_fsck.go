@@ -117,21 +117,21 @@ func (f *fsckCommand) check(ctx context.Context, e *env, at open.Remote) error {
 
 // nextStepAdvice returns the command to run for the damage that is left.
 func (f *fsckCommand) nextStepAdvice(at open.Remote, left *bucketdb.CheckReport) string {
-	url := ui.ShellWord(open.Redacted(at.Text))
+	url := open.Redacted(at.Text)
 	if f.mends && hasOnlyLostCommits(left) {
-		return " still; run this again, or give up those commits with stardust check --accept-missing-log " + url
+		return " still; run this again, or give up those commits with " + ui.Command("check", "--accept-missing-log", url)
 	}
 	if hasOnlyLostCommits(left) {
 		return ". " + ui.LostChoices(url)
 	}
 	if !f.mends {
-		read := ""
+		repair := ui.Command("check", "--repair", url)
 		if f.read {
-			read = " --read"
+			repair = ui.Command("check", "--repair", "--read", url)
 		}
-		return "; run stardust check --repair" + read + " " + url + ", followed by a database file with the content if there is one"
+		return "; run " + repair + ", followed by a database file with the content if there is one"
 	}
-	return " still; unless another file has the content, take what is left: run stardust clone --salvage " + url + " rescued.stardust"
+	return " still; unless another file has the content, take what is left: run " + ui.Command("clone", "--salvage", url, "rescued.stardust")
 }
 
 // hasOnlyLostCommits reports whether the only problem is that the bucket has lost commits which the cache has. A report lists
@@ -288,44 +288,45 @@ func (f *fsckCommand) resentCommits() (n int64) {
 
 // commandsToRepeat returns a command for each forget, purge and policy that a repair has left out.
 func (f *fsckCommand) commandsToRepeat(at open.Remote) (commands []string) {
-	forget := "stardust forget " + ui.ShellWord(open.Redacted(at.Text))
+	forget := func(flags ...string) string {
+		return ui.Command(append([]string{"forget", open.Redacted(at.Text)}, flags...)...)
+	}
 	for _, report := range f.resent {
 		for _, path := range report.Purged {
 			pattern := strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`, ` `, `\ `).Replace(path)
-			commands = append(commands, forget+" --path "+ui.ShellWord(pattern))
+			commands = append(commands, forget("--path", pattern))
 		}
 		for _, policy := range report.Policies {
-			commands = append(commands, forget+flagsOfPolicy(&policy))
+			commands = append(commands, forget(flagsOfPolicy(&policy)...))
 		}
 		for _, revision := range report.Forgotten {
-			commands = append(commands, fmt.Sprint(forget, " --revision ", revision))
+			commands = append(commands, forget("--revision", fmt.Sprint(revision)))
 		}
 	}
 	return commands
 }
 
 // flagsOfPolicy returns the flags with which forget stores a policy, or removes it if it has no rules.
-func flagsOfPolicy(o *stardust.ForgetOptions) string {
-	var flags strings.Builder
+func flagsOfPolicy(o *stardust.ForgetOptions) (flags []string) {
 	if o.In != "" {
-		flags.WriteString(" --in " + ui.ShellWord(o.In))
+		flags = append(flags, "--in", o.In)
 	}
 	if *o == (stardust.ForgetOptions{In: o.In}) {
-		return flags.String() + " --clear"
+		return append(flags, "--clear")
 	}
 	counts := []int{o.KeepLast, o.KeepHourly, o.KeepDaily, o.KeepWeekly, o.KeepMonthly, o.KeepYearly}
 	for i, period := range []string{"last", "hourly", "daily", "weekly", "monthly", "yearly"} {
 		if counts[i] != 0 {
-			fmt.Fprintf(&flags, " --keep-%s %d", period, counts[i])
+			flags = append(flags, "--keep-"+period, fmt.Sprint(counts[i]))
 		}
 	}
 	if o.KeepWithin != 0 {
-		fmt.Fprintf(&flags, " --keep-within %.0fs", o.KeepWithin.Seconds())
+		flags = append(flags, "--keep-within", fmt.Sprintf("%.0fs", o.KeepWithin.Seconds()))
 	}
 	if o.Unnamed {
-		flags.WriteString(" --unnamed")
+		flags = append(flags, "--unnamed")
 	}
-	return flags.String() + " --save"
+	return append(flags, "--save")
 }
 
 // printResent prints which lost commits a repair has resent from the cache, and what it has left

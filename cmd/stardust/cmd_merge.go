@@ -51,7 +51,7 @@ To catch up with DEST, branch it anew, and merge BRANCH into the new branch.`,
 					e.Warn("warning: %s", merged.Warning)
 				}
 				if status.HasCode(err, history.CodeCatchUp) {
-					return m.adviseOnCatchingUp(e, s, args[0])
+					return m.adviseOnCatchingUp(e, s, open.Redacted(args[0]))
 				}
 				if err != nil {
 					return m.printConflicts(e, err)
@@ -94,20 +94,20 @@ func (m *mergeFlags) print(e *env, merged *history.Merged) error {
 }
 
 // adviseOnCatchingUp says what to run in place of a merge into a branch of its source, and returns the command's error.
-// file is the database as the user gave it.
+// file is the database as the user gave it, without credentials.
 func (m *mergeFlags) adviseOnCatchingUp(e *env, s *open.Session, file string) error {
 	var next string
 	for number, err := 2, error(nil); err == nil; number++ {
 		next = fmt.Sprintf("%s-%d", m.target, number)
 		_, err = s.DB.Tree().Resolve(next)
 	}
-	file, origin, branch, next := ui.ShellWord(file), ui.ShellWord(m.source), ui.ShellWord(m.target), ui.ShellWord(next)
-	e.Warn("To publish the work of %s, run", branch)
-	e.Warn("  stardust merge %s %s %s", file, branch, origin)
-	e.Warn("To catch up with %s, branch anew, and merge the old branch into the new one:", origin)
-	e.Warn("  stardust branch %s %s %s", file, origin, next)
-	e.Warn("  stardust merge %s %s %s", file, branch, next)
-	e.Warn("  stardust branch %s --delete %s", file, branch)
+	origin, branch := m.source, m.target
+	e.Warn("To publish the work of %s, run", ui.Quote(branch))
+	e.Warn("  %s", ui.Command("merge", file, branch, origin))
+	e.Warn("To catch up with %s, branch anew, and merge the old branch into the new one:", ui.Quote(origin))
+	e.Warn("  %s", ui.Command("branch", file, origin, next))
+	e.Warn("  %s", ui.Command("merge", file, branch, next))
+	e.Warn("  %s", ui.Command("branch", file, "--delete", branch))
 	return fmt.Errorf("%s is a branch of %s, so nothing was merged", ui.Quote(m.target), ui.Quote(m.source))
 }
 

@@ -33,7 +33,9 @@ directory.`,
 				if err != nil {
 					return err
 				}
-				moved := placedSources{}
+				if err := refuseSameNames(sources, cleanPath); err != nil {
+					return err
+				}
 				policies, _ := s.DB.Retentions() // an unreadable policy is never applied, so it needs no warning
 				for _, given := range sources {
 					source := cleanPath(given)
@@ -41,8 +43,6 @@ directory.`,
 					if err != nil {
 						return err
 					}
-					_, name := splitPath(source)
-					moved.add(e, d.pathFor(name), given)
 					warnOfPoliciesLeftBehind(e, policies, absolutePath(source))
 				}
 				return nil

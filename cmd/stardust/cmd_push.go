@@ -145,7 +145,7 @@ func (p *pushCommand) open(ctx context.Context, args []string, fn func(*stardust
 			return err
 		}
 		if to.File != "" && p.env.Keys.Encrypt {
-			return ui.Usagef("--encrypt is for a bucket; stardust clone %s %s --encrypt makes an encrypted file", ui.Quote(args[0]), ui.Quote(to.Text))
+			return ui.Usagef("--encrypt is for a bucket; %s makes an encrypted file", ui.Command("clone", args[0], to.Text, "--encrypt"))
 		}
 		p.remoteName, _ = to.Absolute() // RecordPush tells of a failure
 		p.record = sync.OnceFunc(func() { p.env.RecordPush(db, to) })

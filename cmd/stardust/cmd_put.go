@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -108,6 +109,13 @@ func (p *putFlags) parseAttributes() (err error) {
 }
 
 func (p *putFlags) run(ctx context.Context, e *env, file string, locals []string, to string) error {
+	absolute := func(local string) string {
+		full, _ := filepath.Abs(local) // without a working directory, the path is compared as it was typed
+		return cmp.Or(full, local)
+	}
+	if err := refuseSameNames(locals, absolute); err != nil {
+		return err
+	}
 	total := int64(0)
 	for _, local := range locals { // check the sources before creating a database
 		if p.statSymlink(local) != nil {
@@ -135,12 +143,8 @@ func (p *putFlags) run(ctx context.Context, e *env, file string, locals []string
 		}
 		b := e.NewBar("put", total)
 		failed := 0
-		stored := placedSources{}
 		for _, local := range locals {
 			err = p.put(ctx, e, s, b, local, d)
-			if err == nil {
-				stored.add(e, d.pathFor(localname.Escape(filepath.Base(local))), local)
-			}
 			if errors.Is(err, errOwnFile) && len(locals) > 1 {
 				e.Notice("%s", ui.Explain(err)) // as tar leaves out its own archive
 				continue

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -129,7 +130,7 @@ func runRestore(ctx context.Context, s *open.Session, e *env, path string, revis
 	}
 	e.Printf("Restored %s as it was at revision %d: %d created, %d changed, %d unchanged.\n",
 		e.Name(absolutePath(to)), revision, report.Created, report.Changed, report.Unchanged)
-	e.Notice("this restores within the database; to write it to the local disk: stardust export FILE %s DIR --at %d", ui.ShellWord(absolutePath(path)), revision)
+	e.Notice("this restores within the database; to write it to the local disk: %s", ui.Command("export", "FILE", absolutePath(path), "DIR", "--at", fmt.Sprint(revision)))
 	if len(report.Conflicts) > 0 {
 		return errors.New(ui.Plural(int64(len(report.Conflicts)), "thing", "things") + " could not be restored; the others were")
 	}

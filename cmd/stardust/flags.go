@@ -43,7 +43,7 @@ func useOwnParsers(cmd *cobra.Command) {
 const ageAnnotation = "age"
 
 // ageVar defines a duration flag for the age at which something expires. Such an age is often
-// months, so the command says that it reads 6m as minutes.
+// months, so 6m is refused as ambiguous.
 func ageVar(flags *pflag.FlagSet, age *time.Duration, name string, value time.Duration, usage string) {
 	flags.DurationVar(age, name, value, usage)
 	flags.Lookup(name).Annotations = map[string][]string{ageAnnotation: {}}
@@ -64,7 +64,6 @@ func (f integerFlag) Set(text string) error {
 type durationFlag struct {
 	pflag.Value
 	isAge bool // 6m may have been meant as months
-	text  string
 }
 
 func (f *durationFlag) Set(text string) error {
@@ -72,15 +71,10 @@ func (f *durationFlag) Set(text string) error {
 	if err != nil {
 		return err
 	}
-	f.text = text
-	return f.Value.Set(d.String())
-}
-
-func (f *durationFlag) interpretation(time.Time) string {
-	if !f.isAge {
-		return ""
+	if _, err := parse.Retention(text); f.isAge && errors.As(err, new(*parse.AmbiguousError)) {
+		return err
 	}
-	return minutesNote(f.text)
+	return f.Value.Set(d.String())
 }
 
 // retentionFlag is a flag that says for how long revisions are kept.
@@ -107,33 +101,6 @@ func (r *retentionFlag) String() string {
 }
 
 func (r *retentionFlag) Type() string { return "period" }
-
-// ambiguousFlag is a flag that accepts values with two possible meanings, because scripts rely on them.
-type ambiguousFlag interface {
-	// interpretation says how an ambiguous value is understood. It is empty for other values.
-	interpretation(now time.Time) string
-}
-
-// printInterpretations prints how each ambiguous value on a command line is understood.
-func printInterpretations(e *env, cmd *cobra.Command) {
-	cmd.Flags().Visit(func(f *pflag.Flag) {
-		if value, ok := f.Value.(ambiguousFlag); ok {
-			if text := value.interpretation(e.Now()); text != "" {
-				e.Notice("--%s %s", f.Name, text)
-			}
-		}
-	})
-}
-
-// minutesNote returns a note that the m of a duration means minutes, if it could be meant as months.
-func minutesNote(text string) string {
-	_, err := parse.Retention(text)
-	_, refused := parse.Duration(text)
-	if two, ok := errors.AsType[*parse.AmbiguousError](err); ok && refused == nil {
-		return fmt.Sprintf("%s is read as %s, not as %s", text, two.One, two.Other)
-	}
-	return ""
-}
 
 // requireArguments demands between low and high arguments; high < 0 means no upper
 // bound. The command's Use line names them.

@@ -117,9 +117,8 @@ func TestNoFlagForAnAgeTakes6mInSilence(t *testing.T) {
 
 func TestADoubtfulValueIsNotReadInSilence(t *testing.T) {
 	for line, want := range map[string]string{
-		"gc ./none --keep 6m":            "--keep 6m is read as minutes (write 6min), not as months (write 6mo)",
-		"gc ./none --keep-tombstones 6m": "--keep-tombstones 6m is read as minutes",
-		"ls none --at 6m":                "--at 6m is read as minutes",
+		"gc ./none --keep 6m":            "could mean minutes (write 6min) or months (write 6mo)",
+		"gc ./none --keep-tombstones 6m": "could mean minutes",
 		"ls none --at 2026":              "--at 2026 is read as a revision, not as a year (write 2026-12-31)",
 		"gc ./none --keep 1h30m":         "",
 		"ls none --at 1200":              "",
@@ -130,7 +129,7 @@ func TestADoubtfulValueIsNotReadInSilence(t *testing.T) {
 		e := newEnv()
 		e.Err, e.Now = &said, func() time.Time { return time.Date(2026, 12, 26, 0, 0, 0, 0, time.UTC) }
 		run(context.Background(), e, strings.Fields(line))
-		if !strings.Contains(said.String(), want) || strings.Contains(said.String(), "is read as") != (want != "") {
+		if !strings.Contains(said.String(), want) || want == "" && (strings.Contains(said.String(), "is read as") || strings.Contains(said.String(), "could mean")) {
 			t.Errorf("%s: %q, want %q", line, &said, want)
 		}
 	}

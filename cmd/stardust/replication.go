@@ -225,15 +225,15 @@ func adviseOnUnpushed(err error, file string, to open.Remote) error {
 	if !errors.Is(err, bucketdb.ErrNotPushed) {
 		return err
 	}
-	path, url := ui.ShellWord(file), ui.ShellWord(open.Redacted(to.Text))
-	advice := "stardust push " + path + " " + url
+	url := open.Redacted(to.Text)
+	advice := ui.Command("push", file, url)
 	switch {
 	case errors.Is(err, bucketdb.ErrLeftOut):
 		return ui.Exit(ui.ExitFailed, err)
 	case errors.Is(err, bucketdb.ErrDamaged):
-		advice = "stardust check --repair " + url + " " + path + " and then " + advice
+		advice = ui.Command("check", "--repair", url, file) + " and then " + advice
 	case errors.Is(err, bucketdb.ErrDiverged):
-		advice = "stardust pull --replay " + path + " " + url + " and then " + advice
+		advice = ui.Command("pull", "--replay", file, url) + " and then " + advice
 	}
 	return ui.Exit(ui.ExitFailed, fmt.Errorf("stopped while the bucket is behind; keep the file until %s has succeeded: %w", advice, err))
 }

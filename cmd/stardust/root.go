@@ -148,7 +148,7 @@ func runGroup(cmd *cobra.Command, args []string) error {
 		return ui.Usagef("%s; did you mean %s?", text, instead)
 	}
 	if _, err := os.Stat(args[0]); err == nil && !cmd.HasParent() {
-		return ui.Usagef("%s; the command comes first, such as stardust ls %s", text, args[0])
+		return ui.Usagef("%s; the command comes first, such as %s", text, ui.Command("ls", args[0]))
 	}
 	cmd.SuggestionsMinimumDistance = min(2, len(args[0])/2) // or every short command would resemble a short word
 	if similar := cmd.SuggestionsFor(args[0]); len(similar) > 0 {
@@ -164,7 +164,7 @@ func checkBeforeRunning(e *env, group *cobra.Command) {
 			if err := checkFlagGroups(cmd); err != nil {
 				return err
 			}
-			printInterpretations(e, cmd)
+			noteRevisionsLikeYears(e, cmd)
 			e.TakesBuckets = acceptsBucketURL(cmd)
 			if err := checkSeries(e, cmd, args); err != nil {
 				return err

@@ -313,16 +313,19 @@ func (d destination) pathFor(name string) string {
 	return join(d.directory, name)
 }
 
-// placedSources maps each path to the source that the running command has last put there.
-type placedSources map[string]string
-
-// add records that a source is now at a path, and warns if it has replaced another of the same command.
-func (f placedSources) add(e *env, path, source string) {
-	earlier, taken := f[path]
-	if taken && earlier != source {
-		e.Warn("warning: %s has replaced %s at %s, since they have the same name", ui.Quote(source), ui.Quote(earlier), absolutePath(path))
+// refuseSameNames refuses two sources that would get one name in a directory, where the second would replace the
+// first. clean returns a source's path in a form that is the same however it was typed.
+func refuseSameNames(sources []string, clean func(string) string) error {
+	byName := make(map[string]string)
+	for _, source := range sources {
+		name := path.Base(filepath.ToSlash(clean(source)))
+		if earlier, isTaken := byName[name]; isTaken && clean(earlier) != clean(source) {
+			return fmt.Errorf("%s and %s have the same name, so one would replace the other; nothing was changed. Give each a command and a destination of its own",
+				ui.Quote(earlier), ui.Quote(source))
+		}
+		byName[name] = source
 	}
-	f[path] = source
+	return nil
 }
 
 // existing returns the record of the node that a source called name would replace, if any.

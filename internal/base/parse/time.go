@@ -29,6 +29,7 @@ var clock = regexp.MustCompile(`^(?:(?P<date>.*?)(?:,? at |[ t_]))??` +
 //     and months such as 2026-12;
 //   - a time of day after those or alone, with or without an offset, and what date(1) prints;
 //   - now, @ with the seconds since 1970, and a [Duration] back from now, such as 36h or "2 days ago".
+//     As for [Retention], 6m is ambiguous.
 //
 // Without an offset, the zone is that of now.
 func Time(text string, now time.Time) (time.Time, error) {
@@ -103,10 +104,7 @@ func readAgo(text string, now time.Time) (time.Time, error) {
 	if i := len(text) - len(" ago"); i > 0 && strings.EqualFold(text[i:], " ago") {
 		text = text[:i]
 	}
-	if d, err := time.ParseDuration(text); err == nil && d >= 0 {
-		return now.Add(-d), nil
-	}
-	terms, err := readTerms(strings.TrimPrefix(text, "+"), true)
+	terms, err := readTerms(strings.TrimPrefix(text, "+"), false)
 	if errors.Is(err, errDuration) {
 		err = ErrTime
 	}

@@ -32,7 +32,7 @@ func TestTimes(t *testing.T) {
 		"2026-12-30T22:59:59.999999999Z": {"yesterday", "Yesterday", "2026-12-30", "yesterday 23:59"},
 		"2026-12-31T22:59:59.999999999Z": {"today", "2026-12", "23:59"},
 		"2026-12-31T07:00:00Z":           {"now", "0s"},
-		"2026-12-31T06:55:00Z":           {"5m", "5 minutes ago"},
+		"2026-12-31T06:55:00Z":           {"5min", "5 minutes ago", "4m60s"},
 		"2026-12-29T07:00:00Z":           {"2d", "48h", "48H", "2 days ago"},
 		"2026-11-30T07:00:00Z":           {"1mo", "1 month ago"},
 		"2025-06-30T06:00:00Z":           {"1y6m"},
@@ -54,7 +54,7 @@ func TestTimes(t *testing.T) {
 	}
 	for text, readings := range map[string][2]string{
 		"01/02/2026": {"2026-01-02", "2026-02-01"}, "1-2-2026 10:00": {"January 2", "February 1"},
-		"2026-10-25 02:30": {"+02:00", "+01:00"}, "6M": {"6min", "6mo"},
+		"2026-10-25 02:30": {"+02:00", "+01:00"}, "6M": {"6min", "6mo"}, "6m": {"6min", "6mo"}, "6m ago": {"6min", "6mo"},
 	} {
 		_, err := Time(text, now)
 		wantAmbiguous(t, text, err, readings[0], readings[1])

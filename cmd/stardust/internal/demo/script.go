@@ -34,9 +34,9 @@ func (s *script) path(name string) string { return filepath.Join(s.dir, name) }
 func (s *script) runCommand(ctx context.Context, args ...string) error {
 	shown := make([]string, len(args))
 	for i, arg := range args {
-		shown[i] = ui.ShellWord(strings.TrimPrefix(arg, s.dir+string(filepath.Separator)))
+		shown[i] = strings.TrimPrefix(arg, s.dir+string(filepath.Separator))
 	}
-	s.prompt("stardust " + strings.Join(shown, " "))
+	s.prompt(ui.Command(shown...))
 	err := s.Run(ctx, s.terminal, append(args, "--quiet"))
 	if flushed := s.terminal.Out.Flush(); err == nil {
 		err = flushed
@@ -50,7 +50,7 @@ func (s *script) suggestNext() {
 	s.say("\n=== Try next ===")
 	if s.Keep {
 		s.say("The directory is still there; remove it when you are done.")
-		s.prompt("cd " + s.dir)
+		s.prompt("cd " + ui.ShellWord(s.dir))
 	} else {
 		s.say("The demo has removed its directory (--keep leaves it). With your own files:")
 	}

@@ -179,7 +179,7 @@ func (p Remote) WithChoices(err error) error {
 	if !errors.Is(err, bucketdb.ErrLostCommits) {
 		return err
 	}
-	return fmt.Errorf("%w. %s", err, ui.LostChoices(ui.ShellWord(Redacted(p.Text))))
+	return fmt.Errorf("%w. %s", err, ui.LostChoices(Redacted(p.Text)))
 }
 
 const (

@@ -57,10 +57,10 @@ func Explain(err error) string {
 	return err.Error()
 }
 
-// LostChoices says what the owner of a bucket can do about commits that it has lost. url is a word for the shell.
+// LostChoices says what the owner of a bucket can do about commits that it has lost. url has no credentials.
 func LostChoices(url string) string {
-	return "This machine's cache still has them. If they were lost by accident, bring them back with stardust check --repair " + url +
-		". If you restored the bucket on purpose, give them up with stardust check --accept-missing-log " + url
+	return "This machine's cache still has them. If they were lost by accident, bring them back with " + Command("check", "--repair", url) +
+		". If you restored the bucket on purpose, give them up with " + Command("check", "--accept-missing-log", url)
 }
 
 // explainParts explains each error that a text quotes, and keeps the words around them. The lines of

@@ -92,12 +92,27 @@ func (t *Terminal) Name(s string) string {
 	return s
 }
 
-// ShellWord quotes a word for a shell.
+// Command returns a command line of stardust for a message, which can be pasted into a shell. Each argument is one word.
+// The caller redacts the credentials of a URL.
+func Command(arguments ...string) string {
+	line := "stardust"
+	for _, argument := range arguments {
+		line += " " + ShellWord(argument)
+	}
+	return line
+}
+
+// ShellWord quotes a word for a shell. A word that [Printable] would change is written with the escapes of $'…',
+// so that it still names the same thing in a message.
 func ShellWord(word string) string {
-	for _, r := range word {
-		if (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && !strings.ContainsRune("-_./=:,+@%", r) {
-			return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
-		}
+	needsQuotes := func(r rune) bool {
+		return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && !strings.ContainsRune("-_./=:,+@%", r)
+	}
+	switch {
+	case !Plain(word):
+		return "$'" + Printable(strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace(word)) + "'"
+	case word == "", strings.ContainsFunc(word, needsQuotes):
+		return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 	}
 	return word
 }
