@@ -104,9 +104,7 @@ func TestNoFlagForAnAgeTakes6mInSilence(t *testing.T) {
 			return
 		}
 		ages++
-		refused := f.Value.Set("6m") != nil
-		explaining, canExplain := f.Value.(ambiguousFlag)
-		if !refused && (!canExplain || !strings.Contains(explaining.interpretation(time.Now()), "minutes")) {
+		if f.Value.Set("6m") == nil && kindOf(f) != "revision" { // a revision may be a tag, so it is refused with the database open
 			t.Errorf("%s takes 6m without a word", name)
 		}
 	})
