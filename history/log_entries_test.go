@@ -82,7 +82,7 @@ func checkLogOfPath(t *testing.T, db *stardust.DB, at string, kept []int64, seed
 	for _, revision := range kept[1:] {
 		then, err := db.AsOf(revision)
 		kit.Must(t, err)
-		now, _ := then.Tree().Resolve(at) // zero if the path is free
+		now, _ := then.Tree().Resolve(at)                          // zero if the path is free
 		isTold := func(action history.Action, entity int64) bool { // a node that stays within the path has moved
 			count := told[event{revision, action, entity}]
 			return entity == 0 || count == 1 || count == 0 && told[event{revision, history.Moved, entity}] > 0

@@ -138,7 +138,7 @@ func TestRareBranchesKeepTheirBase(t *testing.T) {
 		"a branch into its own directory":      "branch app try; put x/a 1; branch x y; merge x y ! catch_up",
 		"a branch into a stranger's":           "branch app try; put x/a 1; branch x y; merge try y ! no_base",
 		"an origin with one more file":         "put live/c 0; put live/a 0; put live/b 0; " + old + "merge try live ! no_base",
-		"since, of a renamed stranger":         named + "put x/a 1; merge x app since=fork warns=belongs ! does not exist",
+		"since, of a renamed stranger":         named + "put x/a 1; merge x app since=fork ! does not exist",
 		"since, after it came back":            named + "rm try; undo; merge try app since=fork; has app a=1 b=0",
 		"since, to an unrelated branch":        named + "put x/a 0; branch x y; merge try y since=fork; merge try app ! no_base",
 		"since, to another's origin":           named + "put x/a 0; branch x y; merge try x since=fork; merge try app ! no_base",

@@ -252,7 +252,7 @@ func repair(ctx context.Context, e *env, file, other string) error {
 }
 
 // salvageInPlace salvages a database file in place. It takes missing content from the copy named by
-// other, if that copy opens.
+// other.
 func salvageInPlace(ctx context.Context, e *env, file, other string, options *stardust.RepairOptions) (report *stardust.RepairReport, err error) {
 	info, errStat := os.Stat(other)
 	if errStat == nil && info.IsDir() && !open.IsBucket(other) {
@@ -271,8 +271,7 @@ func salvageInPlace(ctx context.Context, e *env, file, other string, options *st
 	if unopened == nil {
 		return report, err
 	}
-	e.Warn("warning: the salvage goes on without the copy: %s", ui.Explain(unopened))
-	return stardust.Repair(ctx, file, options)
+	return nil, fmt.Errorf("the copy may have what is lost, but cannot be opened, so nothing was changed (leave it out to repair without it): %s", ui.Explain(unopened))
 }
 
 func warnOfStaleReaders(e *env, file string) {

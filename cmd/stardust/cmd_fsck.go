@@ -211,10 +211,23 @@ func (f *fsckCommand) report(e *env, at open.Remote, done *bucketdb.RepairReport
 			e.Println(fsckSummary(r, f.read))
 		}
 	}
-	if err != nil || r.Damaged == 0 {
-		return err
+	if err == nil && r.Damaged > 0 {
+		err = errors.New(ui.Plural(r.Damaged, "thing is damaged", "things are damaged") + f.nextStepAdvice(at, r))
 	}
-	return errors.New(ui.Plural(r.Damaged, "thing is damaged", "things are damaged") + f.nextStepAdvice(at, r))
+	return errors.Join(err, f.checkPurgesHold())
+}
+
+// checkPurgesHold returns an error if the commits that a repair has sent again may have brought back a purged file.
+func (f *fsckCommand) checkPurgesHold() error {
+	for _, report := range f.resent {
+		switch {
+		case report.UnlistedPurge:
+			return errors.New("a purge in the bucket did not record its paths, so the repair may have brought back a purged file; run your purges again, with stardust forget")
+		case report.PatternPurge:
+			return errors.New("the bucket was purged by a pattern, and the repair may have brought back other files that match it; run that purge again, with stardust forget")
+		}
+	}
+	return nil
 }
 
 func lostVersions(r *bucketdb.CheckReport) (files []lostVersion) {
@@ -254,12 +267,6 @@ func (f *fsckCommand) resolveLostCommits(ctx context.Context, e *env, cache *buc
 		for _, path := range report.Unsure {
 			e.Warn("warning: a later import from further up may have excluded %s, so the repair went by the imports into that directory; "+
 				"back it up again, so that the latest revision is exact", ui.Quote(path))
-		}
-		if report.UnlistedPurge {
-			e.Warn("warning: a purge in the bucket did not record its paths, so the lost commits may have brought back a purged file; run your purges again, with forget --path")
-		}
-		if report.PatternPurge {
-			e.Warn("warning: the bucket was purged by a pattern, and the lost commits may have brought back other files that match it; run that purge again, with forget --path")
 		}
 		if report.Commits > 0 {
 			e.Warn("run your backups again: one that found nothing to change has left no trace, so the latest revision may show an older one")

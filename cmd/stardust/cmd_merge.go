@@ -47,9 +47,6 @@ To catch up with DEST, branch it anew, and merge BRANCH into the new branch.`,
 			m.source, m.target = absolutePath(cleanPath(args[1])), absolutePath(cleanPath(args[2]))
 			return e.Write(cmd.Context(), args[0], false, func(s *open.Session) error {
 				merged, err := history.Merge(cmd.Context(), s.DB, m.source, m.target, m.MergeOptions)
-				if merged.Warning != "" {
-					e.Warn("warning: %s", merged.Warning)
-				}
 				if status.HasCode(err, history.CodeCatchUp) {
 					return m.adviseOnCatchingUp(e, s, open.Redacted(args[0]))
 				}

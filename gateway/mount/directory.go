@@ -152,10 +152,7 @@ func (l *listing) nextEntry() (*fuse.DirEntry, syscall.Errno) {
 		return &fuse.DirEntry{Name: localname.Unescape(f.name), Mode: syscall.S_IFREG, Ino: inodeNumber(f.identity.number, 0), Off: l.at}, 0
 	}
 	record, err, ok := l.next()
-	for ok && err == nil && (isNameTooLong(record.Name) || l.made[record.Name]) {
-		if isNameTooLong(record.Name) {
-			l.view.log.Warn("name too long for the mount", "entity", record.Entity, "directory", l.directory.entity)
-		}
+	for ok && err == nil && l.made[record.Name] {
 		record, err, ok = l.next()
 	}
 	if err != nil {
@@ -172,11 +169,12 @@ func (l *listing) nextEntry() (*fuse.DirEntry, syscall.Errno) {
 		mode = syscall.S_IFLNK
 	}
 	l.last = &record
-	return &fuse.DirEntry{Name: localname.Unescape(record.Name), Mode: mode, Ino: inodeNumber(l.view.kernelNumberOf(record.Entity), l.view.revision), Off: l.at}, 0
+	name := localname.Unescape(record.Name)
+	if len(name) > maxName { // it is listed, so that a program fails at it and does not overlook it
+		l.last, name = nil, name[:min(len(name), maxListedName)]
+	}
+	return &fuse.DirEntry{Name: name, Mode: mode, Ino: inodeNumber(l.view.kernelNumberOf(record.Entity), l.view.revision), Off: l.at}, 0
 }
-
-// isNameTooLong reports whether the kernel would refuse a listing with a stored name.
-func isNameTooLong(stored string) bool { return len(localname.Unescape(stored)) > maxName }
 
 func (l *listing) begin() {
 	l.epoch = l.view.beginRead()

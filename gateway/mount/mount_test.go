@@ -194,7 +194,19 @@ func TestALargeDirectoryIsListedWhole(t *testing.T) {
 	if _, err := f.db.Tree().Create(nodes...); err != nil {
 		t.Fatal(err)
 	}
-	if got := f.sh("ls -f | sort | uniq | wc -l; ls | wc -l; rm -rf ./*11*; ls | wc -l; df -P . | wc -l"); got != "1502\n1500\n1377\n2\n" {
+	if got := f.sh("ls -f | sort | uniq | wc -l; ls | wc -l; rm -rf ./*11*; ls | wc -l; df -P . | wc -l"); got != "1503\n1501\n1378\n2\n" {
+		t.Errorf("got %q", got)
+	}
+}
+
+func TestACopyFailsAtANameThatIsTooLong(t *testing.T) {
+	f := mounted(t, nil)
+	for _, name := range []string{"short", strings.Repeat("文", 90)} {
+		if _, err := f.db.Tree().WriteFile("d/"+name, nil, &stardust.PutOptions{Parents: true}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got := f.sh("cp -r d copy 2>/dev/null || echo failed; ls copy"); got != "failed\nshort\n" {
 		t.Errorf("got %q", got)
 	}
 }
