@@ -10,16 +10,6 @@ import (
 	"github.com/stardustdb/stardust/internal/history/reads"
 )
 
-// AddedAttributes is a value of [CopyOptions.AddedAttributes].
-type AddedAttributes int
-
-// What a copy does with the attributes that its source lacks.
-const (
-	RemoveAddedIfExact AddedAttributes = iota
-	KeepAdded
-	RemoveAdded
-)
-
 // attributesOfCopy returns the attributes to write with the copy of a node. there is the node that has the copy's path.
 func (c *copier) attributesOfCopy(job *copyJob, node *sourceNode, at string, there *stardust.Record) (*stardust.Document, error) {
 	document, err := node.attributes(job.isAtSourcePath)
@@ -52,8 +42,7 @@ func (c *copier) attributesOfCopy(job *copyJob, node *sourceNode, at string, the
 
 // keepOrRemoveAddedAttributes amends the attributes to write, so that they keep or remove the present ones that the source lacks.
 func (c *copier) keepOrRemoveAddedAttributes(job *copyJob, write, present attributes.Set) {
-	rule, isExact := c.options.AddedAttributes, job.differences != nil
-	removes := rule == RemoveAdded || rule == RemoveAddedIfExact && isExact
+	removes := c.options.Exact
 	for name := range present {
 		if removes && write[name] == nil && attributes.IsOfProgram(name) {
 			write[name] = nil

@@ -204,7 +204,11 @@ func TestRestoreMergesAndCopyDoesNot(t *testing.T) {
 		t.Errorf("a copy over a directory: %v", err)
 	}
 	report, err := history.Restore(t.Context(), db, good, "d", "d")
-	if err != nil || report.Top.Name != "d" || report.Created != 2 || report.Changed != 1 || report.Unchanged != 1 || len(report.Conflicts) != 1 {
+	incomplete, _ := errors.AsType[*history.IncompleteError](err)
+	if incomplete == nil || fmt.Sprint(incomplete.Paths) != "[/d/kind]" || incomplete.Report != report || !errors.Is(err, stardust.StatusConflict) {
+		t.Errorf("a restore that left out a directory: %v", err)
+	}
+	if report.Top.Name != "d" || report.Created != 2 || report.Changed != 1 || report.Unchanged != 1 || len(report.Conflicts) != 1 {
 		t.Errorf("%+v, %v", report, err)
 	}
 	want(t, diff(t, treeAt(t, db, good), db.Tree(), ""), "created /d/kind", "removed /d/kind", "removed /d/kind/c", "created /d/new")

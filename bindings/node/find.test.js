@@ -118,6 +118,16 @@ withDatabase("an undo takes the latest change, and no tag or time", async (db) =
   assert.deepEqual(await db.readdir("/"), ["good"]);
 });
 
+withDatabase("a restore keeps later attributes unless it is exact", async (db) => {
+  await db.writeFile("/a", "old");
+  await db.setTag("before");
+  await db.writeFile("/a", "new", { attributes: { hold: true } });
+  await db.restore("/a", "before");
+  assert.deepEqual([await db.readFile("/a", "utf8"), (await db.attributes("/a")).hold], ["old", true]);
+  await db.restore("/a", "before", { exact: true });
+  assert.equal((await db.attributes("/a")).hold, undefined);
+});
+
 withDatabase("a program copies, compares, undoes and restores", async (db) => {
   await db.transaction((tx) => tx.writeFile("/site/index", "one", { attributes: { owner: "ada" } }), { message: "draft" });
   const good = db.snapshot();

@@ -556,9 +556,10 @@ export class Database {
    */
   copy(from: string, to: string, options?: CopyOptions): Promise<void>;
   /**
-   * Gives a path the content and attributes that it had, as a new commit. What was added to a directory since stays, unless exact is true.
-   * Attributes that were added since are removed, unless keepAttributes is true.
+   * Gives a path the content and attributes that it had, as a new commit. Files and attributes that were added since stay, unless exact is true.
+   * keepAttributes is ignored.
    * Without exact, a file and a directory may be in each other's way. It then commits the rest, and rejects with the reason "other_kind".
+   * The error's report has the counts, and the paths that were left out in conflicts.
    */
   restore(path: string, at: State, options?: Abortable & { exact?: boolean; keepAttributes?: boolean }): Promise<{ created: number; changed: number; unchanged: number }>;
   /** Returns what differs at and beneath a path between two revisions, in the order of the paths. after is by default the latest. */

@@ -80,13 +80,23 @@ class Commits(Case):
             self.db.undo(commit)
         self.assertEqual(changes(self.db.undo(tx.revision)), ["changed /a", "changed /b", "changed /c"])
 
-    def test_a_restore_keeps_attributes_on_request(self):
+    def test_a_restore_keeps_later_attributes_unless_it_is_exact(self):
         first = self.db.write_text("/a", "1", attributes={"old": 1}).commit
-        self.db.write_text("/a", "2", attributes={"old": 2, "new": 2})
-        self.db.restore("/a", first, keep_attributes=True)
-        self.assertEqual(self.own("/a"), {"old": 1, "new": 2})
-        self.db.restore("/a", first)
-        self.assertEqual(self.own("/a"), {"old": 1})
+        for options, left in ({}, {"new": 2}), ({"keep_attributes": False}, {"new": 2}), ({"keep_attributes": True}, {"new": 2}), ({"exact": True}, {}):
+            self.db.write_text("/a", "2", attributes={"old": 2, "new": 2})
+            self.db.restore("/a", first, **options)
+            self.assertEqual(self.own("/a"), {"old": 1, **left}, options)
+
+    def test_an_incomplete_restore_or_copy_finishes_and_raises_with_its_report(self):
+        self.db.write_text("/d/a", "1")
+        then = self.db.write_text("/d/b", "1").commit
+        for call in lambda: self.db.restore("/d", then), lambda: self.db.copy("/d", "/d", at=then):
+            self.db.rmtree("/d")
+            self.db.makedirs("/d/a")
+            with self.assertRaises(FileExistsError) as raised:
+                call()
+            self.assertEqual(raised.exception.report, {"created": 1, "changed": 0, "unchanged": 0, "conflicts": ["/d/a"]})
+            self.assertEqual(self.db.read_text("/d/b"), "1")
 
 
 class Merges(Case):

@@ -59,11 +59,22 @@ func newHistoryCall(handle C.stardust_db, path *C.stardust_const_char, at C.star
 	return c, cmp.Or(badSnapshot, badCancel)
 }
 
-// copyTo copies the call's path to the path to. It also returns an error if a file and a directory
-// were in each other's way.
-func (c *historyCall) copyTo(to string, options *history.CopyOptions) (*history.CopyReport, error) {
+// copyTo copies the call's path to the path to, and returns the result that answer makes of the report. The error of
+// an incomplete copy has the counts, and the paths that were left out.
+func (c *historyCall) copyTo(to string, options *history.CopyOptions, answer func(*history.CopyReport) any) C.stardust_result {
 	report, err := history.Copy(c.ctx, c.db, c.of.treeAt(c.ctx, c.at), c.path, to, options)
-	return report, cmp.Or(err, cmp.Or(report.Conflicts...))
+	incomplete, ok := errors.AsType[*history.IncompleteError](err)
+	if !ok {
+		return valueResult(answer(report), err)
+	}
+	details := copyCounts(report)
+	details["conflicts"] = incomplete.Paths
+	document, _ := documentOf(details) // without the report, the error's text still names the first conflict
+	return newResult(document, err)
+}
+
+func copyCounts(report *history.CopyReport) map[string]any {
+	return map[string]any{"created": report.Created, "changed": report.Changed, "unchanged": report.Unchanged}
 }
 
 func copyOptions(flags C.stardust_flags) *history.CopyOptions {
@@ -78,8 +89,7 @@ func stardust_db_copy(handle C.stardust_db, from, to *C.stardust_const_char, sou
 		return fail(err)
 	}
 	return c.of.run(func() C.stardust_result {
-		report, err := c.copyTo(target.path, copyOptions(flags))
-		return nodeResult(report.Top, err)
+		return c.copyTo(target.path, copyOptions(flags), func(report *history.CopyReport) any { return nodeJSON(report.Top) })
 	})
 }
 
@@ -109,13 +119,8 @@ func stardust_db_restore(handle C.stardust_db, path *C.stardust_const_char, sour
 		return fail(err)
 	}
 	options := &history.CopyOptions{Merge: true, Parents: true, Exact: flags&C.STARDUST_EXACT != 0, Revision: c.at.Revision()}
-	options.AddedAttributes = history.RemoveAdded
-	if flags&C.STARDUST_KEEP_ATTRIBUTES != 0 {
-		options.AddedAttributes = history.KeepAdded
-	}
 	return c.of.run(func() C.stardust_result {
-		report, err := c.copyTo(c.path, options)
-		return valueResult(map[string]int64{"created": report.Created, "changed": report.Changed, "unchanged": report.Unchanged}, err)
+		return c.copyTo(c.path, options, func(report *history.CopyReport) any { return copyCounts(report) })
 	})
 }
 

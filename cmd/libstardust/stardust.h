@@ -119,7 +119,7 @@ enum {
 	STARDUST_NAMES = 256,    /* list nothing but names; since version 1006 */
 	STARDUST_EXACT = 512,    /* also remove what was added since; since version 1008 */
 	STARDUST_IF_FREE = 1024, /* write on this thread unless that would wait for others; since version 1008 */
-	STARDUST_KEEP_ATTRIBUTES = 2048, /* keep the attributes that were added since; since version 1009 */
+	STARDUST_KEEP_ATTRIBUTES = 2048, /* accepted by stardust_db_restore, and ignored */
 	STARDUST_FORCE = 4096    /* also discard unmerged changes; since version 1010 */
 };
 
@@ -904,16 +904,16 @@ stardust_result stardust_batch_set_message(stardust_batch batch, const char *mes
  * those of a program's attributes that the original lacks. Flags: STARDUST_EXCLUSIVE.
  *
  * STARDUST_CONFLICT other_kind: a file and a directory are in each other's way. The rest
- * is then copied, except in a batch. There, each node is one edit, and 0 stands for the
- * tree as the batch sees it.
+ * is then copied, and the result's document has the counts created, changed and unchanged,
+ * and the paths that were left out as conflicts. A batch copies all or nothing. There,
+ * each node is one edit, and 0 stands for the tree as the batch sees it.
  */
 stardust_result stardust_db_copy(stardust_db db, const char *from, const char *to, stardust_snapshot source, stardust_flags flags, stardust_cancel cancel);
 stardust_result stardust_batch_copy(stardust_batch batch, const char *from, const char *to, stardust_snapshot source, stardust_flags flags);
 
-/* Gives a path the content and attributes that it has in source. Nodes that were added since
- * stay, unless the flags have STARDUST_EXACT. Attributes that were added since are removed,
- * unless they have STARDUST_KEEP_ATTRIBUTES. Returns the counts created, changed and
- * unchanged, or the failures of stardust_db_copy. */
+/* Gives a path the content and attributes that it has in source. Nodes and attributes that
+ * were added since stay, unless the flags have STARDUST_EXACT. Returns the counts created,
+ * changed and unchanged, or the failures of stardust_db_copy. */
 stardust_result stardust_db_restore(stardust_db db, const char *path, stardust_snapshot source, stardust_flags flags, stardust_cancel cancel);
 
 /* Returns an array of the differences at and beneath a path between two snapshots, in the

@@ -68,21 +68,18 @@ func runCp(ctx context.Context, e *env, s *open.Session, at *revisionFlag, sourc
 	if err := refuseSameNames(sources, cleanPath); err != nil {
 		return err
 	}
-	conflicts := int64(0)
+	var incomplete []error
 	for _, pair := range pairs {
 		report, err := history.Copy(ctx, s.DB, from.Tree, pair.From, pair.To, &history.CopyOptions{Merge: true})
-		if err != nil {
+		if _, hasFinished := errors.AsType[*history.IncompleteError](err); err != nil && !hasFinished {
 			return ui.About(absolutePath(pair.From), err)
 		}
+		incomplete = append(incomplete, err)
 		for _, conflict := range report.Conflicts {
-			conflicts++
 			e.Notice("failed: %s", ui.Explain(conflict))
 		}
 	}
-	if conflicts > 0 {
-		return errors.New(ui.Plural(conflicts, "thing", "things") + " could not be copied; the others were")
-	}
-	return nil
+	return errors.Join(incomplete...)
 }
 
 // resolveCopyPair checks that a source exists, and returns it with the path of its copy.

@@ -118,21 +118,15 @@ func runRestore(ctx context.Context, s *open.Session, e *env, path string, revis
 		return err
 	}
 	options := &history.CopyOptions{Merge: true, Parents: true, Exact: exact, Revision: revision}
-	if exact { // also for a file that --previous has found under an earlier path
-		options.AddedAttributes = history.RemoveAdded
-	}
 	report, err := history.Copy(ctx, s.DB, then.Tree(), path, to, options)
 	for _, conflict := range report.Conflicts {
 		e.Notice("failed: %s", ui.Explain(conflict))
 	}
-	if err != nil {
+	if _, hasFinished := errors.AsType[*history.IncompleteError](err); err != nil && !hasFinished {
 		return err
 	}
 	e.Printf("Restored %s as it was at revision %d: %d created, %d changed, %d unchanged.\n",
 		e.Name(absolutePath(to)), revision, report.Created, report.Changed, report.Unchanged)
 	e.Notice("this restores within the database; to write it to the local disk: %s", ui.Command("export", "FILE", absolutePath(path), "DIR", "--at", fmt.Sprint(revision)))
-	if len(report.Conflicts) > 0 {
-		return errors.New(ui.Plural(int64(len(report.Conflicts)), "thing", "things") + " could not be restored; the others were")
-	}
-	return nil
+	return err
 }

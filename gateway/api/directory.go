@@ -167,9 +167,6 @@ func (h *Handler) copy(ctx context.Context, in *CopyRequest) (record stardust.Re
 		return record, err
 	}
 	report, err := history.Copy(ctx, h.db, past.Tree(), g.Path(in.From), g.Path(in.To), &history.CopyOptions{Merge: in.Replace, Guard: accountGuard{g}})
-	if err == nil && len(report.Conflicts) > 0 {
-		err = report.Conflicts[0]
-	}
 	return report.Top, err
 }
 
@@ -210,10 +207,7 @@ func (h *Handler) copyAll(ctx context.Context, at int64, pairs []history.Pair, o
 		return err
 	}
 	options.Guard = accountGuard{grant.From(ctx)}
-	report, err := history.CopyAll(ctx, h.db, source.Tree(), pairs, options)
-	if err == nil && len(report.Conflicts) > 0 {
-		err = report.Conflicts[0]
-	}
+	_, err = history.CopyAll(ctx, h.db, source.Tree(), pairs, options)
 	return err
 }
 

@@ -168,10 +168,7 @@ func (h *Handler) restoreDeleted(ctx context.Context, in *RestoreDeletedRequest)
 	for i, path := range in.Paths {
 		paths[i] = grant.From(ctx).Path(path)
 	}
-	report, err := history.RestoreDeleted(ctx, h.db, paths, scope)
-	if err == nil && len(report.Conflicts) > 0 {
-		err = report.Conflicts[0]
-	}
+	_, err = history.RestoreDeleted(ctx, h.db, paths, scope)
 	return err
 }
 

@@ -376,7 +376,7 @@ class Database extends View {
   /** @type {api.Database["restore"]} */
   async restore(path, at, options) {
     warnOfUnknownOptions(options, "exact", "keepAttributes");
-    const flags = (options?.exact ? Flag.EXACT : 0) | (options?.keepAttributes ? Flag.KEEP_ATTRIBUTES : 0);
+    const flags = options?.exact ? Flag.EXACT : 0;
     this.#guard.beforeWrite();
     return this.#historyCall(path, requireRevision(at), options, (writer, then) => writer.call(c.db_restore, writer.handle, path, then, flags, 0));
   }

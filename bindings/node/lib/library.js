@@ -167,7 +167,7 @@ for (const declaration of [
 
 const Format = { DUST: 0, JSON: 1 };
 const Flag = {
-  EXCLUSIVE: 1, APPEND: 2, RECURSIVE: 4, DIRECTORY: 8, SHARED: 16, IF_EXISTS: 32, BACKGROUND: 64, AT_ONCE: 128, EXACT: 512, KEEP_ATTRIBUTES: 2048, FORCE: 4096,
+  EXCLUSIVE: 1, APPEND: 2, RECURSIVE: 4, DIRECTORY: 8, SHARED: 16, IF_EXISTS: 32, BACKGROUND: 64, AT_ONCE: 128, EXACT: 512, FORCE: 4096,
 };
 
 module.exports = { CError, CProgress, Flag, Format, ProblemFn, ProgressFn, c };

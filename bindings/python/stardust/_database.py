@@ -35,7 +35,7 @@ from ._calls import (
 from ._commits import Bound, track
 from ._errors import Error, invalid
 from ._find import Search
-from ._library import DIRECTORY, EXACT, EXCLUSIVE, FORCE, KEEP_ATTRIBUTES, RECURSIVE, c
+from ._library import DIRECTORY, EXACT, EXCLUSIVE, FORCE, RECURSIVE, c
 from ._opening import Handle, Opening, close_database, reopen_lock, seconds
 from ._raw import File, SmallFile, Upload, open_to_read
 from ._snapshot import Snapshot, is_path, name_of
@@ -458,14 +458,14 @@ class Database(Writable):
     def restore(self, path: Path, at: Revision | Snapshot, *, exact: bool = False, keep_attributes: bool = False) -> Restored:
         """Gives a file or directory the content and attributes that it had at a revision, as a new commit.
 
-        Attributes that were added since then are removed, unless keep_attributes is true.
-        What was added to a directory since then stays, unless exact is true. Without exact, a file and a directory may be
-        in each other's way. It then commits the rest, and raises an Error with the code other_kind.
+        Files and attributes that were added since then stay, unless exact is true. keep_attributes is ignored.
+        Without exact, a file and a directory may be in each other's way. It then commits the rest, and raises an Error
+        with the code other_kind, whose report has the counts, and the paths that were left out in "conflicts".
         """
         with tree_path(path) as name:
             handle = self._wait_for_transactions(self._writable())
             with self._snapshot_handle(at) as then:
-                return cast(Restored, self._call_untimed(handle, c.db_restore, name, then, restore_flags(exact, keep_attributes)))
+                return cast(Restored, self._call_untimed(handle, c.db_restore, name, then, EXACT if exact else 0))
 
     def diff(self, before: Revision | Snapshot, after: Revision | Snapshot | None = None, *, path: Path = "/") -> list[Difference]:
         """Returns what differs at and beneath a path between two revisions, in the order of the paths. after is by default the latest."""
@@ -763,10 +763,6 @@ class LogPages:
         self.size = min(self._left, 4 * self.size, 2048) if len(page) == self.size else 0
         self.before = page[-1]["revision"] if page else 0
         return page
-
-
-def restore_flags(exact: bool, keep_attributes: bool) -> int:
-    return (EXACT if exact else 0) | (KEEP_ATTRIBUTES if keep_attributes else 0)
 
 
 def revision_text(revision: Revision) -> bytes:

@@ -37,7 +37,7 @@ from ._awaiting import as_job, in_thread
 from ._calls import as_bytes, conditions, expected, milliseconds, patch_document, text, tree_path, with_attributes, write_options
 from ._errors import canceled, invalid
 from ._find import Kind, QueryOptions, Search, facet_pairs, find_arguments
-from ._library import APPEND, DIRECTORY, EXCLUSIVE, FORCE, RECURSIVE, SHARED, c
+from ._library import APPEND, DIRECTORY, EXACT, EXCLUSIVE, FORCE, RECURSIVE, SHARED, c
 from ._opening import seconds
 from ._stream import PIECE, Stream
 from ._transaction import branch_arguments
@@ -607,7 +607,7 @@ class Database(_View[_database.Database]):
         with tree_path(path) as name:
             database = await self._wait_for_transactions()
             async with self._snapshot_handle(at) as then:
-                return cast(Restored, await self._call_untimed(database, c.db_restore, name, then, _database.restore_flags(exact, keep_attributes), 0))
+                return cast(Restored, await self._call_untimed(database, c.db_restore, name, then, EXACT if exact else 0, 0))
 
     async def diff(self, before: Revision | Snapshot, after: Revision | Snapshot | None = None, *, path: Path = "/") -> list[Difference]:
         """Returns what differs at and beneath a path between two revisions. after is by default the latest."""
