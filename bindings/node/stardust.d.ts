@@ -508,6 +508,9 @@ export class Database {
   /**
    * Closes it after the promises of calls by path have settled, and write streams that were ended. Other streams and long calls fail.
    * It waits for open transactions too, so the function of one must not wait for it.
+   *
+   * If write streams were neither ended nor destroyed, it closes and then rejects with the reason "not_finished", as close throws.
+   * The error's report has their paths. A process that exits with such a stream, and has not closed the database, exits with 1.
    */
   closeAsync(): Promise<void>;
   [Symbol.asyncDispose](): Promise<void>;
@@ -526,7 +529,7 @@ export class Database {
   appendFile(path: string, data: Data, options?: BufferEncoding | WriteOptions): Promise<void>;
   /**
    * Commits the file before "finish". A stream that is destroyed changes nothing, unless it was ended and its commit can no longer
-   * be stopped: then it finishes, without an error. One that is never ended changes nothing, and the process emits a DataDroppedWarning.
+   * be stopped: then it finishes, without an error. One that is neither ended nor destroyed changes nothing, and closing the database fails.
    * pipeline rejects for its own signal even if the stream finishes, so give the signal to the stream.
    */
   createWriteStream(path: string, options?: BufferEncoding | WriteStreamOptions): WriteStream;

@@ -260,16 +260,23 @@ withDatabase("writers of one file wait for each other", async (_, directory) => 
   db.close();
 });
 
-withDatabase("a stream that is not ended is dropped with a warning", async (db, directory) => {
+withDatabase("a stream that is not ended fails the close, or else the process", async (db, directory) => {
   await db.closeAsync();
-  for (const [ending, stored, warnings] of [
-    ["await db.closeAsync()", "old", 1],
-    ["db.close()", "old", 1],
+  const refusal = '{ reason: "not_finished", report: { paths: ["/f"] } }';
+  const collect = "file = null; for (let i = 0; liveHandles() > 1; i++) { assert.ok(i < 500); gc(); await setTimeout(5); }";
+  for (const [ending, stored, wantedStatus] of [
+    [`await assert.rejects(db.closeAsync(), ${refusal}); await db.closeAsync(); new Database(process.argv[1]).close()`, "old", 0],
+    [`assert.throws(() => db.close(), ${refusal}); db.close()`, "old", 0],
+    [`${collect} await assert.rejects(db.closeAsync(), ${refusal})`, "old", 0],
     ["", "old", 1],
-    ["process.exit()", "old", 1],
-    ["file = null; for (let i = 0; liveHandles() > 1; i++) { assert.ok(i < 500); gc(); await setTimeout(5); }", "old", 1],
+    ["process.exit(0)", "old", 1],
+    ["process.exit(3)", "old", 3],
+    [collect, "old", 1],
     ["file.destroy(); await db.closeAsync()", "old", 0],
+    ["file.destroy(); db.close()", "old", 0],
+    ["file.destroy(); process.exit()", "old", 0],
     ["file.end(); await db.closeAsync()", "new", 0],
+    ["file.end()", "new", 0],
     ["file.destroy(); db.createWriteStream('/f').end('other'); await db.closeAsync()", "other", 0],
   ]) {
     const program = `
@@ -283,8 +290,7 @@ withDatabase("a stream that is not ended is dropped with a warning", async (db, 
       });`;
     const path = join(directory, "db");
     const { status, stderr } = spawnSync(process.execPath, ["--expose-gc", "-e", program, path], { cwd: __dirname, encoding: "utf8" });
-    assert.equal(status, 0, stderr);
-    assert.equal(stderr.match(/DataDroppedWarning: the stream to "\/f"/g)?.length ?? 0, warnings, ending);
+    assert.deepEqual([status, stderr.includes('written to "/f" is dropped')], [wantedStatus, wantedStatus !== 0], `${ending}\n${stderr}`);
     const after = await Database.open(path);
     assert.equal(await after.readFile("/f", "utf8"), stored, ending);
     after.close();

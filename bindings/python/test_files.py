@@ -22,6 +22,15 @@ def write(file):
     file.flush()
 
 
+def dropped_by_close(db):
+    """Closes a database, and returns the paths in its error."""
+    try:
+        db.close()
+    except stardust.Error as error:
+        return error.report["paths"] if error.code == "not_finished" else error
+    return []
+
+
 class Wrapped(Case):
     def test_an_exception_discards_a_file_that_its_wrapper_closes(self):
         self.db.write_text("/f", "old")
@@ -56,11 +65,20 @@ class Wrapped(Case):
                 raise
         self.assertEqual(self.db.read_text("/f"), "whole")
 
-    def test_an_exit_within_its_with_statement_warns(self):
+    def test_an_exception_that_looks_like_success_counts_as_a_dropped_file(self):
+        def sink():
+            with self.db.open("/sink", "w") as file:
+                file.write((yield))
+
         for mode in "w", "wb":
-            with self.assertWarnsRegex(stardust.DataDroppedWarning, "SystemExit"), self.assertRaises(SystemExit), self.db.open("/f", mode):
+            with self.assertWarnsRegex(stardust.DataDroppedWarning, "SystemExit"), self.assertRaises(SystemExit), self.db.open(mode, mode):
                 sys.exit(0)
+        with self.assertRaises(SystemExit), self.db.open("/failed", "w"):
+            sys.exit(3)
+        with self.assertWarnsRegex(stardust.DataDroppedWarning, "GeneratorExit"):
+            next(sink())
         self.assertEqual(self.db.listdir(), [])
+        self.assertEqual(dropped_by_close(self.db), ["/sink", "w", "wb"])
 
 
 class Read(Case):
@@ -100,7 +118,7 @@ class Unclosed(Case):
             self.assertEqual(db.read_text("/f"), "old")
         return [(one.category, one.filename, "'/f'" in str(one.message)) for one in caught]
 
-    def test_a_file_that_is_collected_is_dropped_with_a_warning(self):
+    def test_a_file_that_is_collected_is_dropped_and_fails_the_close(self):
         def in_a_cycle(mode):
             cycle = [self.db.open("/f", mode)]
             cycle.append(cycle)
@@ -116,20 +134,47 @@ class Unclosed(Case):
         for number, call in enumerate(calls):
             self.assertEqual(self.dropped(call), [(stardust.DataDroppedWarning, __file__, True)], number)
         self.assertEqual(self.dropped(lambda: self.db.open("/f", "r+").read()), [])
+        self.assertEqual(dropped_by_close(self.db), ["/f"])
 
-    def test_closing_the_database_warns_once_of_each(self):
-        files = [self.db.open("/f", mode) for mode in WRITING]
+    def test_the_database_closes_and_then_names_its_open_files_once(self):
+        files = [self.db.open(f"/f{mode}" if "r" not in mode else "/f", mode) for mode in WRITING]
         for file in files:
             write(file)
-        self.assertEqual(len(self.dropped(self.db.close)), len(WRITING))
-        self.assertEqual(self.dropped(files.clear), [])
+        self.assertEqual(dropped_by_close(self.db), ["/f", "/fa", "/fa+b", "/fab", "/fw", "/fw+b", "/fwb"])
+        self.assertEqual((dropped_by_close(self.db), self.dropped(files.clear)), ([], []))
+        with stardust.Database(self.directory / "db", lock_timeout=0) as db:
+            self.assertEqual(db.listdir(), ["f"])
 
-    def test_the_warning_shows_by_default_when_the_program_ends(self):
+    def test_a_file_that_was_given_up_or_only_read_does_not_fail_the_close(self):
+        with self.assertRaises(KeyError), self.db.open("/f", "w"):
+            raise KeyError
+        with self.assertRaisesRegex(ValueError, "not finished"), self.db.transaction() as tx:
+            tx.open("/f", "w").write("new")
+        with self.db.open("/f", "r+") as file, self.db.upload() as upload:
+            upload.write(file.read().encode())
+            self.assertEqual(dropped_by_close(self.db), [])
+
+    def test_a_program_that_ends_with_a_dropped_file_fails(self):
         self.db.close()
-        program = "import stardust, sys; db = stardust.Database(sys.argv[1]); file = db.open('/f', 'w'); file.write('new')"
-        ended = subprocess.run([sys.executable, "-c", program, self.directory / "db"], capture_output=True, text=True, check=True)
-        self.assertIn("DataDroppedWarning: '/f' was not closed", ended.stderr)
-        self.dropped(lambda: None)
+        for program, status, names_it in [
+            ("db = opened(); file = db.open('/f', 'w'); file.write('new')", 120, True),
+            ("db = opened(); json.dump(1, db.open('/f', 'w')); sys.exit()", 120, True),
+            ("json.dump(1, opened().open('/f', 'w'))", 120, True),
+            ("with opened() as db: json.dump(1, db.open('/f', 'w'))", 1, True),
+            ("with opened() as db, db.open('/f', 'w'): sys.exit(0)", 120, True),
+            ("with opened() as db: file = db.open('/f', 'w'); sys.exit(3)", 3, False),
+            ("db = opened(); file = db.open('/f', 'w'); raise KeyError", 1, True),
+            ("db = opened(); file = db.open('/f', 'w')\nwith contextlib.suppress(stardust.Error): db.close()", 0, False),
+            ("db = opened(); late = db.open('/late', 'w')", 0, False),
+        ]:
+            start = (
+                "import atexit, contextlib, json, sys; late = None; atexit.register(lambda: late and late.close())\n"
+                "import stardust; opened = lambda: stardust.Database(sys.argv[1]); print('flushed')\n"
+            )
+            ended = subprocess.run([sys.executable, "-W", "ignore", "-c", start + program, self.directory / "db"], capture_output=True, text=True, check=False)
+            outcome = ended.returncode, "written to '/f' is dropped" in ended.stderr, ended.stdout
+            self.assertEqual(outcome, (status, names_it, "flushed\n"), program + "\n" + ended.stderr)
+            self.dropped(lambda: None)
 
     def test_a_wrapper_that_is_collected_leaves_the_file_to_its_with_statement(self):
         with self.db.open("/f", "wb") as file:

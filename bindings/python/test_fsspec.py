@@ -84,9 +84,10 @@ def test_only_a_file_that_is_closed_is_stored(fs):
     assert gzip.decompress(fs.cat("a.gz")) == b"text"
     with pytest.raises(KeyError), fs.open("failed", "wb") as file:
         raise KeyError
-    for mode, compression, data in ("w", None, "text"), ("wb", None, b"data"), ("wb", "gzip", b"data"):
-        with pytest.warns(stardust.DataDroppedWarning):
-            fs.open("unclosed", mode, compression=compression).write(data)
+    for arguments, data in ("'w'", "'text'"), ("'wb'", "b'data'"), ("'wb', compression='gzip'", "b'data'"):
+        program = f"import fsspec; fsspec.filesystem('stardust', database='db').open('unclosed', {arguments}).write({data})"
+        ended = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=False)
+        assert (ended.returncode, "written to '/unclosed' is dropped" in ended.stderr) == (120, True), ended.stderr
     with pytest.raises(KeyError), fs.transaction:
         fs.pipe("undone", b"")
         raise KeyError

@@ -179,7 +179,7 @@ class Errors(Case):
 
     def test_a_closed_database_refuses_its_open_files(self) -> None:
         file = self.db.open("/f", "w")
-        self.assertWarns(stardust.DataDroppedWarning, self.db.close)
+        self.assertRaisesRegex(stardust.Error, "not_finished", self.db.close)
         self.assertRaisesRegex(ValueError, "closed", file.close)
         self.assertRaisesRegex(ValueError, "closed", self.db.exists, "/f")
 

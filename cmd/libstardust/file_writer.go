@@ -151,6 +151,7 @@ func (w *fileWriter) ReadAt(p []byte, offset int64) (n int, err error) {
 }
 
 func (w *fileWriter) Finish() (*stardust.Document, error) {
+	w.target.of.unfinished.remove(w) // from now on, this call tells what has become of the file
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.err != nil {
@@ -181,6 +182,7 @@ func (w *fileWriter) finish() (_ *stardust.Document, err error) {
 }
 
 func (w *fileWriter) Close() error {
+	w.target.of.unfinished.remove(w)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.end("the stream is closed")

@@ -295,6 +295,10 @@ stardust_cancel stardust_cancel_of_thread(void);
  * with STARDUST_CLOSED, commits what is queued. The handle ends whatever is
  * returned. Streams, snapshots and holds of it return STARDUST_CLOSED from then
  * on, but still tell their size or revision, and are to be ended all the same.
+ *
+ * STARDUST_INVALID_ARGUMENT not_finished: the database is closed, but it has dropped
+ * the streams of stardust_db_create_file that were neither finished nor closed.
+ * The result's document has their paths, as the member paths.
  */
 stardust_result stardust_db_close(stardust_db db);
 

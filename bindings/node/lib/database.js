@@ -13,9 +13,10 @@ const {
   branchArguments, bytesOf, conditionsOf, deleteBranchFlags, expectedOf, int32, integer, isDateOrSnapshot, isIterableContent, localPath, mergeOptions, mkdirFlags, notAState, optionsOf, patchText,
   plainOptions, renameFlags, revisionOf, rmFlags, text, timeoutOf, warnOfUnknownOptions, warnOfUnknownReadOptions, writeArguments, wrongType, wrongValue,
 } = require("./arguments");
-const { done, doneAsync, output, valueOf, withRequest, withRequestAsync } = require("./calls");
+const { done, doneAsync, onPool, output, valueOf, withRequest, withRequestAsync } = require("./calls");
 const { trackCommits, trackedSync } = require("./commits");
 const { branchesOf, versionOf } = require("./entries");
+const { StardustError } = require("./errors");
 const { Guard } = require("./guard");
 const { Owner, Stream } = require("./handles");
 const { Lane } = require("./lane");
@@ -27,7 +28,7 @@ const { Opened, openAsync, openSync } = require("./opening");
 const { Snapshot } = require("./snapshot");
 const { writeStream } = require("./streams");
 const { Transaction } = require("./transaction");
-const { ended, warnOfUnfinished } = require("./unfinished");
+const { ended, throwIfDropped } = require("./unfinished");
 const { View } = require("./view");
 const { abortable, silentWatch, watched } = require("./watch");
 const { PIECE, Writer } = require("./writer");
@@ -54,7 +55,7 @@ class Database extends View {
    */
   constructor(path, options) {
     const { handle, file, log } = path instanceof Opened ? path : openSync(path, options);
-    super(handle, (open) => done(c.db_close(open)), "db", lifetime.opened(handle));
+    super(handle, (open) => checkClose(c.db_close(open)), "db", lifetime.opened(handle));
     this.#guard = new Guard(file);
     this.#endLog = log && follow(handle, log);
   }
@@ -70,13 +71,11 @@ class Database extends View {
   }
 
   close() {
-    if (this.handle !== 0) this.#endLog?.();
+    const wasOpen = this.handle !== 0;
+    if (wasOpen) this.#endLog?.();
     lifetime.closing(this.handle);
-    try {
-      super.close();
-    } finally {
-      warnOfUnfinished(this);
-    }
+    super.close();
+    if (wasOpen) throwIfDropped(this);
   }
 
   async closeAsync() {
@@ -84,6 +83,7 @@ class Database extends View {
     this.handle = 0;
     if (handle !== 0) this.#closing = this.#closeWhenSettled(handle);
     await this.#closing;
+    if (handle !== 0) throwIfDropped(this);
   }
 
   /** @param {number} handle */
@@ -93,11 +93,7 @@ class Database extends View {
     await Promise.all([this.settled(), ended(this)]);
     this.#endLog?.();
     lifetime.closing(handle);
-    try {
-      await doneAsync(c.db_close, handle);
-    } finally {
-      warnOfUnfinished(this);
-    }
+    checkClose(await onPool(c.db_close, handle));
   }
 
   [Symbol.asyncDispose]() {
@@ -624,6 +620,19 @@ class Database extends View {
       const { call, target } = importTo(into);
       return writer.call(call, writer.handle, localPath(from), target, given, null);
     });
+  }
+}
+
+/**
+ * Throws the error of stardust_db_close, except that for unfinished files. unfinished.js reports those, since it also
+ * knows the streams that were collected or are being destroyed.
+ * @param {number} result
+ */
+function checkClose(result) {
+  try {
+    done(result);
+  } catch (error) {
+    if (!(error instanceof StardustError) || error.reason !== "not_finished") throw error;
   }
 }
 

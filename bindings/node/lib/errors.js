@@ -5,6 +5,7 @@
 
 const { c } = require("./library");
 
+const INVALID_ARGUMENT = 1;
 const CLOSED = 6;
 
 /** @implements {api.StardustError} */
@@ -28,6 +29,17 @@ class StardustError extends Error {
 /** @param {string} message */
 function closed(message) {
   return new StardustError({ status: CLOSED, code: "", operation: "", message: `closed: ${message}` });
+}
+
+/**
+ * Returns the error for write streams that were dropped because the program has not ended them.
+ * @param {string[]} paths
+ */
+function notFinished(paths) {
+  paths.sort();
+  const named = paths.slice(0, 3).map((path) => JSON.stringify(path)).join(", ") + (paths.length > 3 ? ` and ${paths.length - 3} more` : "");
+  const message = `what was written to ${named} is dropped; first end each stream and wait for it to finish, or destroy it to give it up`;
+  return new StardustError({ status: INVALID_ARGUMENT, code: "not_finished", operation: "close", message }, { paths });
 }
 
 /**
@@ -62,4 +74,4 @@ function asFsError(error, path) {
   return error;
 }
 
-module.exports = { StardustError, asFsError, closed, copyOf };
+module.exports = { StardustError, asFsError, closed, copyOf, notFinished };

@@ -4,6 +4,7 @@
 const { isMainThread } = require("node:worker_threads");
 const { output } = require("./calls");
 const { Flag, c } = require("./library");
+const { failExitIfDropped } = require("./unfinished");
 
 /**
  * Maps the handle of each open database to its handle for nonblocking reads from memory.
@@ -15,6 +16,7 @@ const open = new Map();
 const cancelOfThread = () => (isMainThread ? 0 : c.cancel_of_thread());
 
 function closeAll() {
+  failExitIfDropped();
   for (const handle of [...open].flat()) c.result_release(c.db_close(handle));
 }
 

@@ -1,29 +1,43 @@
 // The write streams that a program has neither ended nor destroyed.
 //
-// Such a stream is never committed. A warning says so once that is certain: when it is
-// collected, when its database closes, or when the process exits.
+// Such a stream is never committed, since it may be half of an upload. So that the loss does not pass for success,
+// closing its database throws. If the program never closes that database, the process ends with a failure instead.
 "use strict";
 
 /** @import { Writable } from "node:stream" */
 /** @typedef {{path: string, owner: object, stream: WeakRef<Writable>, free: () => void}} Watched */
 
+const { notFinished } = require("./errors");
+
+const MOST_PATHS = 1000; // that one database remembers, since a server may drop streams for years
+
 /** @type {Set<Watched>} */
 const open = new Set();
 
+/**
+ * The paths of the dropped streams that no error has reported yet, by their databases.
+ * @type {Map<object, Set<string>>}
+ */
+const dropped = new Map();
+
 /** @type {FinalizationRegistry<Watched>} */
 const collected = new FinalizationRegistry((watched) => {
-  if (open.has(watched)) warn(watched);
+  if (open.has(watched)) {
+    drop(watched);
+    // A server may not close its database for months.
+    process.emitWarning(`the stream to ${JSON.stringify(watched.path)} was neither ended nor destroyed, so it is dropped, and closing the database will fail`, {
+      type: "DataDroppedWarning", code: "STARDUST_DATA_DROPPED",
+    });
+  }
   watched.free();
 });
 
-let watchesExit = false;
-
 /** @param {Watched} watched */
-function warn(watched) {
+function drop(watched) {
   open.delete(watched);
-  const warning = new Error(`the stream to ${JSON.stringify(watched.path)} did not finish, so what was written to it is dropped`);
-  // process.emitWarning would wait for a tick that an exiting process does not have.
-  process.emit("warning", Object.assign(warning, { name: "DataDroppedWarning", code: "STARDUST_DATA_DROPPED" }));
+  const paths = dropped.get(watched.owner) ?? new Set();
+  if (paths.size < MOST_PATHS) paths.add(watched.path);
+  dropped.set(watched.owner, paths);
 }
 
 /**
@@ -34,10 +48,6 @@ function warn(watched) {
  * @param {() => void} free releases what a collected stream held; it must not refer to the stream
  */
 function watch(stream, path, owner, free) {
-  if (!watchesExit) {
-    watchesExit = true;
-    process.on("exit", warnAtExit);
-  }
   const watched = { path, owner, stream: new WeakRef(stream), free };
   open.add(watched);
   collected.register(stream, watched, watched);
@@ -47,23 +57,32 @@ function watch(stream, path, owner, free) {
   });
 }
 
-function warnAtExit() {
+/** Prints the paths that no close has reported, and makes the exiting process fail. */
+function failExitIfDropped() {
   for (const watched of open) {
     const stream = watched.stream.deref();
-    if (!stream?.writableFinished && !stream?.destroyed) warn(watched);
+    if (!stream?.writableFinished && !stream?.destroyed) drop(watched);
   }
+  for (const paths of dropped.values()) {
+    process.stderr.write(`${notFinished([...paths])}\n`);
+    if (!Number(process.exitCode)) process.exitCode = 1;
+  }
+  dropped.clear();
 }
 
 /**
- * Warns of the unfinished write streams of a closed database. A stream that was ended needs no warning: it finishes
- * or emits an error.
+ * Throws if a closed database has dropped write streams. A stream that was ended does not count: it finishes or emits
+ * an error.
  * @param {object} owner
  */
-function warnOfUnfinished(owner) {
+function throwIfDropped(owner) {
   for (const watched of open) {
     const stream = watched.stream.deref();
-    if (watched.owner === owner && !stream?.writableEnded && !stream?.destroyed) warn(watched);
+    if (watched.owner === owner && !stream?.writableEnded && !stream?.destroyed) drop(watched);
   }
+  const paths = dropped.get(owner);
+  dropped.delete(owner);
+  if (paths) throw notFinished([...paths]);
 }
 
 /**
@@ -81,4 +100,4 @@ async function ended(owner) {
   await Promise.all(ending);
 }
 
-module.exports = { ended, warnOfUnfinished, watch };
+module.exports = { ended, failExitIfDropped, throwIfDropped, watch };

@@ -257,8 +257,12 @@ class Owner:
     def __exit__(self, *_: object) -> None:
         self.close()
 
-    def __del__(self) -> None:
+    def _close_unasked(self) -> None:
+        """Closes this object where the program would not see an error, as in a finalizer."""
         self.close()
+
+    def __del__(self) -> None:
+        self._close_unasked()
 
     def __reduce_ex__(self, _: object) -> Any:
         raise TypeError(f"cannot pickle or copy a {type(self).__name__}: open it where it is used")

@@ -65,6 +65,7 @@ from ._types import (
     Version,
     WriteOptions,
 )
+from ._unfinished import Unfinished, looks_successful
 from ._view import _checked_limit, last_name, take_buffer, this_thread
 from ._waits import Waits, may_block
 from ._watch import Cancel, OnProblem, OnProgress
@@ -140,6 +141,7 @@ class Database(Writable):
     """
 
     _prefix = "db_"
+    _reports_dropped = True  # whether close raises for dropped files; otherwise the exit of the process fails
 
     def __init__(
         self, path: Path, options: Request = "plugins {objects {}}", *, read_only: bool = False,
@@ -176,7 +178,7 @@ class Database(Writable):
     def _prepare(self, opening: Opening) -> None:
         self._opening = opening
         self._callbacks = threading.local()
-        self._uploads: weakref.WeakSet[Upload] = weakref.WeakSet()  # the files that were opened for writing
+        self._unfinished = Unfinished()
         self._reads_only = False  # whether a forked child has the file open read-only, as it does until its first write
         self._read_only_handle: Handle | None = None  # the read-only handle that was used until the first write
 
@@ -224,13 +226,10 @@ class Database(Writable):
         return self._live()
 
     def _end(self, handle: int) -> None:
-        try:
-            if self._read_only_handle:
-                self._read_only_handle.close()
-            close_database(handle)
-        finally:
-            for upload in list(self._uploads):
-                upload.warn_if_open()
+        self._unfinished.note_open_files()
+        if self._read_only_handle:
+            self._read_only_handle.close()
+        close_database(handle)
 
     def _at_one_revision(self) -> Snapshot:
         return self.snapshot()
@@ -293,10 +292,30 @@ class Database(Writable):
             raise invalid(f"a callback can't {action} the database that its call works on")
 
     def close(self) -> None:
-        """Closes the database. Files that are still being written are dropped. A second call does nothing."""
-        if self._handle and not sys.is_finalizing():  # gevent's thread-locals are gone by then, and so are all callbacks
+        """Closes the database. A second call does nothing.
+
+        Raises:
+            Error: With the code not_finished, after the database has closed, if files that were opened for writing were never
+                closed. Nothing of them is stored, and report["paths"] lists them.
+        """
+        was_open = bool(self._handle)
+        if was_open and not sys.is_finalizing():  # gevent's thread-locals are gone by then, and so are all callbacks
             self._refuse_in_callback("close")
         super().close()
+        error = self._unfinished.take_error() if was_open and self._reports_dropped else None
+        if error:
+            raise error
+
+    def _close_unasked(self) -> None:
+        self._reports_dropped = False
+        self.close()
+
+    def __exit__(self, kind: object = None, error: object = None, *_: object) -> None:
+        if not isinstance(error, BaseException):
+            return self.close()
+        if not looks_successful(error):
+            self._unfinished.give_up_open_files()
+        self._close_unasked()  # no other error may replace the program's own
 
     def _payload(self, request: Request) -> Stream:
         with document(request) as given:

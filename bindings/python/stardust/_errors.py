@@ -108,7 +108,7 @@ class TimedOut(Error, TimeoutError):
 
 
 class DataDroppedWarning(RuntimeWarning):
-    """A file was written but not closed, so nothing of it was stored.
+    """A file was written but not closed, so nothing of it was stored. Closing its database will raise.
 
     It is no ResourceWarning, since Python hides those by default.
     """
@@ -172,6 +172,15 @@ def timed_out(cause: Error | None = None) -> Error:
 
 def stale(message: str) -> Error:
     return _restore(CONFLICT, "stale_revision", "", "conflict (stale_revision): " + message)
+
+
+def not_finished(paths: list[str]) -> Error:
+    """Returns the error for files that were dropped because the program has not closed them."""
+    named = ", ".join(map(repr, paths[:3])) + (f" and {len(paths) - 3} more" if len(paths) > 3 else "")
+    message = f"what was written to {named} is dropped; close each file first, or open it in a with statement (not_finished)"
+    error = _restore(INVALID_ARGUMENT, "not_finished", "close", message)
+    error.report = {"paths": paths}
+    return error
 
 
 def read_only(message: str) -> Error:

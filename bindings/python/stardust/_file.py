@@ -1,8 +1,7 @@
 """File objects for paths in a database.
 
 A file that is written is committed by close(), and discarded if its with statement ends in
-an exception. One that is never closed is never committed: it is dropped with a warning, when it
-is collected or its database is closed.
+an exception. One that is never closed is never committed; see _unfinished.py.
 """
 
 from __future__ import annotations
@@ -22,6 +21,7 @@ from ._errors import invalid
 from ._library import APPEND, EXCLUSIVE, SHARED
 from ._raw import File, Opener, SmallFile, Upload
 from ._types import Path, WriteOptions
+from ._unfinished import looks_successful
 
 _BUFFER = 128 << 10  # bytes; a call of the library costs as much as copying a few kilobytes
 _SMALL_BUFFER = 32 << 10  # bytes, for a file that is in memory; a larger buffer takes longer to allocate
@@ -58,10 +58,10 @@ class Written(io.BufferedIOBase):
             self.flush()
             self._flushed = time.monotonic()
 
-    def _discard_after(self, failure: type[BaseException]) -> None:
+    def _discard_after(self, failure: BaseException | None) -> None:
         try:
-            if issubclass(failure, (SystemExit, GeneratorExit)):  # these exceptions print no traceback, so the loss would go unnoticed
-                self.raw.warn_if_open(f"was left by {failure.__name__}", "close it first to store it")
+            if looks_successful(failure):
+                self.raw.drop(f"was left by {type(failure).__name__} before it was closed")
         finally:
             self.discard()
 
@@ -79,7 +79,7 @@ class Written(io.BufferedIOBase):
             if is_called_by(self._with_frame):  # another caller may be a wrapper that cleans up, so the with statement's end decides
                 self._finish()
         elif has_reached_a_library(error):
-            self._discard_after(type(error))
+            self._discard_after(error)
         else:
             self._finish()
 
@@ -93,9 +93,9 @@ class Written(io.BufferedIOBase):
         self._with_frame, self._handled_before = caller(), sys.exc_info()[1]
         return self
 
-    def __exit__(self, failure: type[BaseException] | None, *_: object) -> None:
+    def __exit__(self, kind: type[BaseException] | None, failure: BaseException | None = None, *_: object) -> None:
         self._with_frame = self._handled_before = None
-        if not failure:
+        if not kind:
             self._finish()
         elif not self.closed:
             self._discard_after(failure)
@@ -116,7 +116,7 @@ class _TurnWriter(_Writer):
 
 class _Updater(Written, io.BufferedRandom):  # type: ignore[misc]
     def write(self, data: Any) -> int:
-        self.raw._warns_if_dropped = True  # the raw file may never see these bytes, if they stay in the buffer
+        self.raw.has_changes = True  # the raw file may never see these bytes, if they stay in the buffer
         self._keep_turn_alive()
         return super().write(data)
 
@@ -124,13 +124,13 @@ class _Updater(Written, io.BufferedRandom):  # type: ignore[misc]
 class Text(io.TextIOWrapper):
     """A text file that an exception in its with statement discards."""
 
-    def __exit__(self, failure: type[BaseException] | None, *_: object) -> None:
-        if failure and isinstance(self.buffer, Written) and not self.closed:
+    def __exit__(self, kind: type[BaseException] | None, failure: BaseException | None = None, *_: object) -> None:
+        if kind and isinstance(self.buffer, Written) and not self.closed:
             self.buffer._discard_after(failure)
         self.close()
 
     def __del__(self) -> None:
-        """Does not close the file: the buffer has all that was written, and warns when it is collected."""
+        """Does not close the file: the buffer has all that was written, and is dropped when it is collected."""
 
 
 @lru_cache
@@ -148,7 +148,7 @@ def open_file(
     """Opens a file as the built-in open does. after_close is called when the file has ended, in whatever way."""
     how = raw_mode(mode)
     is_text = "b" not in mode
-    if is_text:  # a failure must come before there is a file that would be dropped with a warning
+    if is_text:  # a failure must come before there is a file that would count as dropped
         io.TextIOWrapper(io.BytesIO(), encoding or "utf-8", errors, newline)
         codecs.lookup_error(errors or "strict")
     elif (encoding, errors, newline) != (None, None, None):

@@ -111,7 +111,7 @@ def _close_unused(path: str | None = None, when_due: bool = False) -> None:
             if path in (None, key[0]) and not lent.loans and not (when_due and time.monotonic() < lent.until):
                 _lent.pop(key, None)
                 with suppress(OSError):  # a failed close loses no commit, and the file may have been removed
-                    lent.database.close()
+                    lent.database._close_unasked()
 
 
 def _close_idle_for_writer(path: str) -> bool:

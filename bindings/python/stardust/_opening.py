@@ -28,7 +28,7 @@ _temporary: weakref.WeakSet[Owner] = weakref.WeakSet()
 def _close_temporary() -> None:
     """Closes the temporary databases at exit, since Python does not promise to collect them."""
     for database in list(_temporary):
-        database.close()
+        database._close_unasked()
 
 
 def reopen_lock() -> ContextManager[object]:
@@ -54,7 +54,11 @@ def close_database(handle: int) -> None:
     try:
         log.leave(handle)
     finally:
-        done(c.db_close(handle))
+        try:
+            done(c.db_close(handle))
+        except Error as error:
+            if error.code != "not_finished":  # _unfinished.py reports those files, since it also knows the collected ones
+                raise
 
 
 class Handle(Owner):

@@ -14,7 +14,8 @@ from ._calls import PLAIN_WRITE, Owner, done, integer, new_handle, text, tree_pa
 from ._errors import DataDroppedWarning, Error, invalid, read_only
 from ._library import c
 from ._stream import PIECE, Stream
-from ._types import Path, WriteOptions
+from ._types import Path, Report, WriteOptions
+from ._unfinished import Unfinished
 from ._view import Reader, take_buffer
 
 _SMALL_FILE_SIZE = 32 << 10  # bytes of a file that is read whole when it is opened
@@ -125,7 +126,9 @@ class Upload(File):
     _uncopied_size = 0  # bytes of the old content that the stream lacks
     _size = _position = 0
     _is_whole = False  # the stream replaces the whole file, even in append mode
-    _is_written = _warns_if_dropped = True
+    _is_written = True
+    has_changes = False  # whether dropping the file would lose something without the program's knowledge
+    unfinished: Unfinished | None = None  # its database's, unless the file belongs to a transaction
 
     def begin(self, mode: str, old: File | None, options: WriteOptions) -> None:
         """Sets the file's binary mode, such as "rb+", and its present content."""
@@ -133,7 +136,7 @@ class Upload(File):
         self._uncopied_size = self._size = old.size() if old else super().size()
         self._position = self._size if mode[0] == "a" else 0
         self._is_written = mode[0] != "r"
-        self._warns_if_dropped = mode not in ("rb+", "ab+")  # a file in these modes may be opened just to read
+        self.has_changes = mode not in ("rb+", "ab+")  # a file in these modes may be opened just to read
 
     def size(self) -> int:
         self._live()
@@ -177,7 +180,7 @@ class Upload(File):
 
     def write(self, data: Any) -> int:
         count = memoryview(data).nbytes
-        self._is_written = self._warns_if_dropped = True
+        self._is_written = self.has_changes = True
         if self.mode[0] == "a":
             self._position = self._size
         elif self._uncopied_size:
@@ -199,7 +202,7 @@ class Upload(File):
         size = _offset(self.tell() if size is None else size)
         if size == self._size:
             return size
-        self._is_written = self._warns_if_dropped = True
+        self._is_written = self.has_changes = True
         if self.mode[0] == "a" and not self._is_whole:
             self._replace_append(min(size, self._size))
         elif self._uncopied_size:
@@ -235,6 +238,10 @@ class Upload(File):
             self.discard()  # a later close must not store the partial copy
             raise
 
+    def finish(self) -> Report:
+        self.has_changes = False  # from now on, this call tells what has become of the file
+        return super().finish()
+
     def close(self) -> None:
         try:
             if self._held[0] and self._is_written:  # in a forked child, this raises for a file that the parent opened
@@ -248,16 +255,12 @@ class Upload(File):
             self._old.close()
         super().close()
 
-    def warn_if_open(self, why: str = "was not closed", advice: str = "close it, or use a with statement") -> None:
-        """Says, once, that the file will not be stored."""
-        if self._handle and self._warns_if_dropped:
-            self._warns_if_dropped = False
-            message = f"{str(self.name)!r} {why}, so what was written to it is dropped; {advice}"
-            warnings.warn_explicit(message, DataDroppedWarning, *self.opened_at)
-
-    def drop(self) -> None:
+    def drop(self, why: str = "was not closed") -> None:
+        """Discards the file, although the program has not asked for that. Closing the database will raise."""
         try:
-            self.warn_if_open()
+            if self.unfinished and self.unfinished.note(self):  # warn too, since a server may not close its database for months
+                message = f"{str(self.name)!r} {why}, so what was written to it is dropped, and closing the database will fail"
+                warnings.warn_explicit(message, DataDroppedWarning, *self.opened_at)
         finally:
             self.discard()
 

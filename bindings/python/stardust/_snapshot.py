@@ -110,7 +110,7 @@ class View(Opener):
 
         What is written becomes visible in one commit, with missing directories, when the file
         is closed; if its with statement ends in an exception, nothing changes. A file that is
-        never closed is dropped with a DataDroppedWarning. The same commit sets the attributes.
+        never closed is dropped, and closing the database then raises. The same commit sets the attributes.
 
         A request with a digest, and no mode, opens that payload as a Stream.
         """

@@ -33,6 +33,7 @@ from ._raw import File, Opener, Upload
 from ._snapshot import Snapshot, View, name_of
 from ._stream import PIECE
 from ._types import Attributes, Branch, Bytes, Merged, NewAttributes, Node, Path, Revision, WriteOptions
+from ._unfinished import Unfinished
 from ._view import take_buffer, this_thread
 from ._waits import Waits, blocked_loop, lock_holders
 
@@ -61,7 +62,7 @@ class Writable(View):
     """What a transaction needs of its database."""
 
     _opening: Opening
-    _uploads: weakref.WeakSet[Upload]
+    _unfinished: Unfinished
     _has_bucket = _is_consistent = False
 
     def _note_bucket(self) -> None:
@@ -74,7 +75,8 @@ class Writable(View):
 
     def _new_upload(self, stream: int, waits: Waits) -> Upload:
         upload = Upload(stream, True, self, waits)
-        self._uploads.add(upload)
+        upload.unfinished = self._unfinished
+        self._unfinished.open.add(upload)
         return upload
 
     def _writer(self) -> int:
@@ -415,7 +417,6 @@ class Transaction(Opener):
         self._write(c.batch_create_file_with_attributes, name, flags, *options, byref(stream))
         upload = Upload(stream.value, True, self, self._waits)
         upload.is_in_turn = self._is_exclusive
-        self._database._uploads.add(upload)
         return upload
 
     @contextmanager

@@ -274,7 +274,7 @@ class _View(Generic[_Sync]):
             if mode not in _FLAGS:
                 raise invalid(f"mode {mode!r}: it must be rb, wb, xb or ab; for text, use read_text and write_text")
             upload = await self._create_file(name, _FLAGS[mode], write_options(revision, entity, attributes))
-        upload.path = path
+        upload.path, upload.has_changes = path, True
         with tree_path(path):
             try:
                 yield File(upload)
@@ -442,7 +442,7 @@ class Database(_View[_database.Database]):
         super().__init__(sync)
 
     async def close(self) -> None:
-        """Closes the database. A second call does nothing."""
+        """Closes the database, and raises as `stardust.Database.close` does. A second call does nothing."""
         await in_thread(self.sync.close)
 
     @asynccontextmanager
@@ -686,5 +686,7 @@ async def connect(path: Path, **options: Any) -> AsyncGenerator[Database, None]:
     database = Database(await in_thread(_database.Database, path, undo=_database.Database.close, **options))
     try:
         yield database
-    finally:
-        await database.close()
+    except BaseException as error:
+        await in_thread(database.sync.__exit__, type(error), error)
+        raise
+    await database.close()

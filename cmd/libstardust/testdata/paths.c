@@ -108,6 +108,28 @@ static void attribute_refusals(stardust_db db, const char *dir) {
 	stardust_document_release(patch);
 }
 
+/* A close names the files that it drops, but not those that were finished or given up. */
+static void unfinished(const char *path) {
+	const char *names[] = {"/finished", "/closed", "/open", "/appended"};
+	stardust_db db = open_objects(path);
+	stardust_stream streams[4];
+	stardust_result result;
+	int i;
+	for (i = 0; i < 4; i++) {
+		OK(stardust_db_create_file(db, names[i], i == 3 ? STARDUST_APPEND : 0, &streams[i]));
+		OK(stardust_stream_write(streams[i], "text", 4));
+	}
+	OK(stardust_stream_finish(streams[0]));
+	stardust_stream_close(streams[1]);
+	result = stardust_db_close(db);
+	EXPECT(says("paths [/appended /open]", stardust_result_take_document(result)));
+	EXPECT(has_code("not_finished", result));
+	for (i = 0; i < 4; i++) stardust_stream_close(streams[i]);
+	db = open_objects(path);
+	FAILS(STARDUST_NOT_FOUND, stardust_db_stat(db, "/open"));
+	OK(stardust_db_close(db));
+}
+
 void paths(const char *dir, const char *argument) {
 	uint64_t handles = stardust_live_handles();
 	char path[4096];
@@ -129,5 +151,6 @@ void paths(const char *dir, const char *argument) {
 	OK(stardust_db_close(db));
 	FAILS(STARDUST_CLOSED, stardust_db_stat(db, "/"));
 	FAILS(STARDUST_CLOSED, stardust_db_keys(db));
+	unfinished(path);
 	EXPECT(stardust_live_handles() == handles);
 }
