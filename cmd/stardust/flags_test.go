@@ -27,7 +27,7 @@ var flagKinds = map[string]flagKind{
 	},
 	"duration": {
 		`this long|how long|how often|newer than`,
-		map[string]string{"5m": "5m0s", "7d": "168h0m0s", "48H": "48h0m0s", "1,5 hours": "1h30m0s", "-1s": "-1s"},
+		map[string]string{"5min": "5m0s", "7d": "168h0m0s", "48H": "48h0m0s", "1,5 hours": "1h30m0s", "-1s": "-1s"},
 		[]string{"6M", "1,500s"},
 	},
 	"period": {
