@@ -6,6 +6,7 @@ import (
 	"io"
 	"io/fs"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -46,6 +47,18 @@ func TestPutStoresAndNamesAFileInOneCommit(t *testing.T) {
 
 // TestARefusedPutLeavesNothing checks that a failed Put names nothing, publishes
 // nothing and allocates no id, and that a user-supplied name is treated only as a name.
+func TestPartsThatExceedTheLargestFileAreRefusedUnread(t *testing.T) {
+	tree := open(t).Tree()
+	part, err := tree.Publish(bytes.NewReader(make([]byte, 128<<20)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = tree.PutJoined("huge", slices.Repeat([]stardust.Digest{part.Digest}, 1<<17+1), nil)
+	if e, _ := errors.AsType[*stardust.Error](err); e == nil || e.Code != stardust.CodeTooLarge {
+		t.Errorf("16 TiB and 128 MiB: %v", err)
+	}
+}
+
 func TestARefusedPutLeavesNothing(t *testing.T) {
 	need.Also32Bit(t)
 	db := openFast(t, withObjects())

@@ -220,6 +220,16 @@ class Many(Case):
                 self.assertTrue(beginning + file.read() == file.name.encode() + content)
                 file.close()
 
+    def test_a_size_beyond_the_largest_file_is_refused_and_stores_nothing(self):
+        self.db.write_text("/f", "old")
+        for mode in "wb", "r+b", "ab":
+            with self.assertRaisesRegex(stardust.Error, "16 TiB.*too_large"), self.db.open("/f", mode) as file:
+                file.truncate((16 << 40) + 1)
+        with self.assertRaisesRegex(stardust.Error, "too_large"), self.db.open("/f", "wb") as file:
+            file.seek(16 << 40)
+            file.write(b"x")
+        self.assertEqual(self.db.read_text("/f"), "old")
+
     def test_a_large_file_seeks_outside_of_python_s_memory(self):
         piece = os.urandom(1 << 20)
         tracemalloc.start()

@@ -9,7 +9,6 @@ import (
 	"errors"
 	"io"
 	"io/fs"
-	"math"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -78,14 +77,14 @@ func (w *fileWriter) Write(p []byte) (n int, err error) {
 	return n, err
 }
 
-// withRandomAccess runs a call that needs random access to a range of the file. The first such call turns the upload into a
+// withRandomAccess runs a call that needs random access to the file at an offset. The first such call turns the upload into a
 // rewrite.
-func (w *fileWriter) withRandomAccess(offset int64, length int, call func() error) error {
+func (w *fileWriter) withRandomAccess(offset int64, call func() error) error {
 	if w.spool != nil {
 		return w.target.invalidError("", "an append changes only the end of its file")
 	}
-	if offset < 0 || offset > math.MaxInt64/2-int64(length) {
-		return w.target.invalidError("", "the offset is negative or too large")
+	if offset < 0 {
+		return w.target.invalidError("", "the offset is negative")
 	}
 	return w.runOrFail(func() (err error) {
 		if w.rewrite == nil {
@@ -120,17 +119,14 @@ func (w *fileWriter) beginRewrite() (err error) {
 }
 
 func (w *fileWriter) writeAt(p []byte, offset int64) error {
-	return w.withRandomAccess(offset, len(p), func() error {
+	return w.withRandomAccess(offset, func() error {
 		_, err := w.rewrite.WriteAt(p, offset)
 		return err
 	})
 }
 
 func (w *fileWriter) truncate(size int64) error {
-	return w.withRandomAccess(size, 0, func() error {
-		w.rewrite.Truncate(size)
-		return nil
-	})
+	return w.withRandomAccess(size, func() error { return w.rewrite.Truncate(size) })
 }
 
 // ReadAt reads what was written. The offsets of an append count from its first byte.
@@ -142,7 +138,7 @@ func (w *fileWriter) ReadAt(p []byte, offset int64) (n int, err error) {
 			return nil
 		})
 	} else {
-		err = w.withRandomAccess(offset, len(p), func() error {
+		err = w.withRandomAccess(offset, func() error {
 			n, failure = w.rewrite.ReadAt(p, offset)
 			return nil
 		})

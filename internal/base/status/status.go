@@ -64,6 +64,7 @@ const (
 	CodeInUse       = "in_use"
 	CodeNotWritten  = "not_written"
 	CodeNoHolder    = "no_holder"
+	CodeTooLarge    = "too_large"
 
 	CodeEmptySource     = "empty_source"
 	CodeOtherHost       = "other_host"

@@ -15,6 +15,13 @@ import (
 // that other callers hold, as a waiting upload does. The caller must either publish the draft and call
 // CloseAfterCommit, or call Abandon.
 func (s *Store) Join(ctx context.Context, parts []catalog.Payload) (*Draft, error) {
+	var size int64
+	for i := range parts {
+		if err := chunk.CheckFileSize(size, parts[i].Size); err != nil {
+			return nil, err
+		}
+		size += parts[i].Size
+	}
 	if err := s.memory.checkWithinLimit(chunk.Max+chunk.Min, "joining payloads"); err == nil {
 		ctx = withWaitForMemory(ctx)
 	}

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/stardustdb/stardust/internal/base/spool"
+	"github.com/stardustdb/stardust/internal/storage/chunk"
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
@@ -122,6 +123,9 @@ func (u *Upload) Write(ctx context.Context, p []byte) (n int, err error) {
 	if len(p) == 0 {
 		return 0, u.err
 	}
+	if err := chunk.CheckFileSize(u.Size(), int64(len(p))); err != nil {
+		return 0, err
+	}
 	if u.spool != nil && !u.isDigestFinal {
 		return u.writeSpooled(ctx, p)
 	}
@@ -143,6 +147,9 @@ func (u *Upload) ReadFrom(ctx context.Context, r io.Reader) (total int64, source
 	for empty := 0; empty < 100; {
 		n, source, err := u.readOnce(ctx, r)
 		total += int64(n)
+		if err == nil {
+			err = chunk.CheckFileSize(u.Size(), 0)
+		}
 		switch {
 		case err != nil, source == io.EOF: // an io.Reader returns io.EOF unwrapped
 			return total, nil, err

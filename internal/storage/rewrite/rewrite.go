@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/stardustdb/stardust/internal/base/system"
+	"github.com/stardustdb/stardust/internal/storage/chunk"
 	"github.com/stardustdb/stardust/internal/storage/seal"
 )
 
@@ -111,10 +112,13 @@ func (f *File) readBase(p []byte, offset int64) error {
 	return nil
 }
 
-// WriteAt implements io.WriterAt. After an error nothing counts as written.
+// WriteAt implements io.WriterAt. After an error nothing counts as written. It has the error of [chunk.CheckFileSize].
 func (f *File) WriteAt(p []byte, offset int64) (int, error) {
 	if len(p) == 0 {
 		return 0, nil
+	}
+	if err := chunk.CheckFileSize(offset, int64(len(p))); err != nil {
+		return 0, err
 	}
 	if n, err := f.disk.WriteAt(p, offset); err != nil {
 		// What reached the disk may lie in a range that is in use.
@@ -144,8 +148,11 @@ func (f *File) wrote(s span) {
 	f.spans = slices.Replace(f.spans, first, last, s)
 }
 
-// Truncate cuts the content, or fills it up with zeros.
-func (f *File) Truncate(size int64) {
+// Truncate cuts the content, or fills it up with zeros. Its only error is that of [chunk.CheckFileSize].
+func (f *File) Truncate(size int64) error {
+	if err := chunk.CheckFileSize(size, 0); err != nil {
+		return err
+	}
 	if size < f.size {
 		_ = f.disk.Truncate(size) // frees the space; what follows no longer counts
 		f.baseSize = min(f.baseSize, size)
@@ -158,4 +165,5 @@ func (f *File) Truncate(size int64) {
 		}
 	}
 	f.size = size
+	return nil
 }
