@@ -302,6 +302,30 @@ func TestFilesOfACloudAreReadOrCountedAsFailed(t *testing.T) {
 }
 
 // TestOddPathsOfTheFS opens paths that are invalid for io/fs or do not exist.
+func TestOSIsNotExistRecognizesAMissingFileOfTheFS(t *testing.T) {
+	tree := open(t).Tree()
+	if _, err := tree.WriteFile("d/f", nil, &stardust.PutOptions{Parents: true}); err != nil {
+		t.Fatal(err)
+	}
+	sub, _ := fs.Sub(tree.FS(), "d")
+	for _, files := range []fs.FS{tree.FS(), sub} {
+		for _, name := range []string{"missing", "missing/x", "d/missing", "d/f/x", "f/x"} {
+			_, errOpen := files.Open(name)
+			_, errStat := fs.Stat(files, name)
+			_, errRead := fs.ReadFile(files, name)
+			_, errList := fs.ReadDir(files, name)
+			for _, err := range []error{errOpen, errStat, errRead, errList} {
+				if !os.IsNotExist(err) {
+					t.Errorf("%s: %v", name, err)
+				}
+			}
+		}
+	}
+	if _, err := fs.ReadFile(tree.FS(), "d"); err == nil || os.IsNotExist(err) {
+		t.Errorf("reading a directory: %v", err)
+	}
+}
+
 func TestOddPathsOfTheFS(t *testing.T) {
 	db := open(t)
 	digest := upload(t, db, []byte("f"))
