@@ -17,6 +17,7 @@
 #   - conda-forge's litestream, SeaweedFS, MinIO, rclone, ruff, actionlint and golangci-lint, into bin/, where micromamba
 #     is; "make lint" builds its linter where it isn't
 #   - conda-forge's Python with pandas, pyarrow, fsspec, DuckDB, zarr, xarray, gunicorn and pytest, into bin/_python-data/
+#   - conda-forge's current Node.js, into bin/_node-current/
 #   - the oldest Python that the wheel claims, into bin/_python-oldest/
 #   - SlateDB for Python, by pip, into bin/_slatedb/
 #   - Django, Pillow and gevent for conda-forge's Python, by pip, into bin/_django/, and two older Djangos beside it
@@ -212,6 +213,7 @@ servers &
 (conda litestream litestream=0.5.10; conda weed seaweedfs=4.18; conda minio minio-server=2025.01.20.14.49.07; conda rclone rclone=1.73.3; conda ruff ruff=0.16.9; conda actionlint actionlint=1.7.12; conda golangci-lint "golangci-lint=$linter"
 	environment _python-data python=3.13 pip pandas=3.0.6 pyarrow=25.0.0 fsspec=2026.9.0 python-duckdb=1.5.1 pytest=9.1.1 zarr=3.4.1 xarray=2026.9.0 gunicorn=25.3.0
 	oldest_python
+	environment _node-current nodejs=26.10.0
 	wheels _fastapi fastapi==0.170.1 starlette==1.11.2 anyio==4.17.0 uvicorn==0.58.0
 	wheels _tables polars==2.2.0 deltalake==1.7.0 pyiceberg==0.12.0 sqlalchemy==2.1.10 pylance==15.0.0 pyarrow==25.0.0
 	wheels _django django==6.1.4 asgiref==3.14.0 sqlparse==0.6.1 pillow==13.0.0 gevent==26.9.0

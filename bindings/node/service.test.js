@@ -187,10 +187,10 @@ inDirectory("a temporary database leaves nothing", async (_, directory) => {
   assert.deepEqual(await fs.readdir(directory), []);
 });
 
-inDirectory(":memory: is a file, and warns", async (_, directory) => {
-  const { stderr } = await runProgram(directory, 'await Database.open(":memory:")');
-  assert.match(stderr, /Database\.temporary/);
-  assert.deepEqual(await fs.readdir(directory), [":memory:"]);
+inDirectory(":memory: is refused", async (_, directory) => {
+  const { stdout } = await runProgram(directory, 'await Database.open(":memory:").catch((error) => console.log(error.message))');
+  assert.match(stdout, /Database\.temporary/);
+  assert.deepEqual(await fs.readdir(directory), []);
 });
 
 inDirectory("exclusively returns what its function does, and calls that once", async (open) => {

@@ -349,7 +349,7 @@ export type Expecting = { expectedRevision?: Integer };
 export type ExpectingNode = Expecting & { expectedEntity?: Integer };
 /** Each member replaces the file's attribute of that name in the same commit, and null removes it. The others stay. */
 export type WithAttributes = { attributes?: Attributes | string };
-/** exclusive is the x of the flag. An option that a write does not take gives an IgnoredOptionWarning. */
+/** exclusive is the x of the flag. An option that a call does not take fails with ERR_INVALID_ARG_VALUE. */
 export type WriteOptions = ReadOptions & ExpectingNode & WithAttributes & { flag?: WriteFlag; exclusive?: boolean };
 /** start and end are offsets in bytes, both included. */
 export type ReadStreamOptions = ReadOptions & { start?: number; end?: number; highWaterMark?: number };

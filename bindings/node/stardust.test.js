@@ -336,15 +336,52 @@ withDatabase("a condition is never dropped without a word", async (db) => {
   ]) {
     await assert.rejects(write, { code: "EEXIST" });
   }
-  const warnings = [];
-  const listener = (warning) => warnings.push(warning.message.split(";")[0]);
-  process.on("warning", listener);
-  for (const content of "34") await db.writeFile("/a", content, { flags: "wx", mode: 0o600 });
-  await db.rename("/a", "/b", { expectedRevison: revision, exclusive: true });
-  await db.transaction((tx) => tx.unlink("/b", revision));
-  await db.rm("/b", { recursive: true, force: true });
-  process.off("warning", listener);
-  assert.deepEqual(warnings, ["flags", "expectedRevison", "a number in place of the options"].map((name) => `this write ignores ${name}`));
+});
+
+withDatabase("an unknown option is refused before any change, but those of fs are accepted", async (db, directory) => {
+  await db.writeFile("/a", "old");
+  await db.mkdir("/d");
+  const before = db.info().lastRevision;
+  const callsByArguments = [
+    [[], "forget compact setRetention removeRetention checkAsync check branches"],
+    [["/a"], "readFile readVersion createReadStream createWriteStream stat exists attributes history rm unlink erase removeTag deleteBranch"],
+    [["/d"], "readdir list walk log rmdir"], [["/new"], "mkdir"], [["/a", {}], "patch find count"], [["latest"], "undo changes diff"],
+    [["/a", "latest"], "writeFile appendFile rename copy restore setTag branch merge"], [[(tx) => tx.mkdir("/new")], "transaction exclusively atomically"],
+    [[join(directory, "copy")], "backup backupAsync"], [[directory, "/new"], "import importAsync"], [["/", join(directory, "out")], "export exportAsync"],
+    [["create", { nodes: [{ name: "new" }] }], "callAsync"],
+  ];
+  const finish = async (result) => (result?.[Symbol.asyncIterator] ? Readable.from(result).toArray() : result);
+  for (const unknown of [{ dryRnu: true }, { dryRnu() {} }]) {
+    for (const [values, names] of callsByArguments) {
+      for (const name of names.split(" ")) await assert.rejects(async () => finish(db[name](...values, unknown)), /dryRnu/, name);
+    }
+  }
+  for (const write of [
+    (to) => to.writeFile("/a", "new", { flags: "wx" }), (to) => to.writeFile("/a", "new", { start: 1 }), (to) => to.rename("/a", "/b", { expectedRevison: 1 }),
+    (to) => to.unlink("/a", 1), (to) => to.rm("/a", AbortSignal.abort()), (to) => to.copy("/a", "/b", { dryRun: true }),
+  ]) {
+    await assert.rejects(write(db), TypeError, String(write));
+    await assert.rejects(db.transaction((tx) => write(tx).catch(() => {})), TypeError, String(write));
+  }
+  assert.equal(db.info().lastRevision, before);
+  await db.writeFile("/a", "new", { mode: 0o600, flush: true, flag: "w", encoding: "utf8" });
+  await pipeline(db.createReadStream("/a", { fd: null, start: 0, autoClose: true }), db.createWriteStream("/b", { fd: null, start: 0, emitClose: true }));
+  await db.stat("/b", { bigint: false });
+  await db.rmdir("/d", { recursive: false, maxRetries: 1, retryDelay: 1 });
+  await db.mkdir("/e", 0o700);
+});
+
+test("a process ends normally while the collector releases what a walk and a search have used", () => {
+  const program = `
+    require("./stardust").Database.temporary().then(async (db) => {
+      await db.writeFile("/a", "a");
+      for await (const _ of db.walk("/"));
+      for await (const _ of db.find("/", {}));
+      await db.closeAsync();
+      process.on("exit", () => gc());
+    });`;
+  const { status, signal, stderr } = spawnSync(process.execPath, ["--expose-gc", "-e", program], { cwd: __dirname, encoding: "utf8" });
+  assert.deepEqual([status, signal], [0, null], stderr);
 });
 
 withDatabase("a transaction that waits for its own stream says so", async (db) => {

@@ -18,13 +18,16 @@ func (l *library) testBindings(t *testing.T) {
 		compareExamples(t, runIn(t, ".", found, need.Program(t, need.Python), filepath.Join(bindings, "python", "example.py"), workDir(t)))
 		runIn(t, filepath.Join(bindings, "python"), found, need.Program(t, need.Python), "-m", "unittest", "test_stardust", "test_files", "test_cleanup", "test_transactions", "test_turns", "test_aio", "test_workers", "test_service", "test_options", "test_find", "test_history")
 	})
-	t.Run("Node", func(t *testing.T) {
-		need.Ask(t, need.Koffi)
-		compareExamples(t, runIn(t, ".", found, need.Program(t, need.Node), filepath.Join(bindings, "node", "example.js"), workDir(t)))
-		for _, file := range []string{"stardust.test.js", "workers.test.js", "service.test.js", "generated.test.js", "find.test.js"} {
-			runIn(t, filepath.Join(bindings, "node"), found, need.Program(t, need.Node), file)
-		}
-	})
+	for name, wanted := range map[string]need.Thing{"Node": need.Node, "CurrentNode": need.CurrentNode} {
+		t.Run(name, func(t *testing.T) {
+			need.Ask(t, need.Koffi)
+			node := need.Program(t, wanted)
+			compareExamples(t, runIn(t, ".", found, node, filepath.Join(bindings, "node", "example.js"), workDir(t)))
+			for _, file := range []string{"stardust.test.js", "workers.test.js", "service.test.js", "generated.test.js", "find.test.js"} {
+				runIn(t, filepath.Join(bindings, "node"), found, node, file)
+			}
+		})
+	}
 	example := filepath.Join(bindings, "cpp", "example.cpp")
 	t.Run("g++", func(t *testing.T) { l.testCPlusPlus(t, "g++", example, need.CXX, need.GCCSanitizers) })
 	t.Run("clang++", func(t *testing.T) { l.testCPlusPlus(t, "clang++", example, need.Clang, need.ClangSanitizers) })

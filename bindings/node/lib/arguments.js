@@ -73,10 +73,8 @@ function writeFlags(given, { exclusive }) {
   return (flag[0] === "a" ? Flag.APPEND | Flag.SHARED : 0) | (flag[1] || exclusive ? Flag.EXCLUSIVE : 0);
 }
 
-// The options that cause no warning: those that every write takes, and those of fs that make no difference here.
-const HARMLESS_OPTIONS = new Set(["signal", "encoding", "highWaterMark", "mode", "flush", "autoClose", "emitClose", "start", "maxRetries", "retryDelay"]);
-/** @type {Set<string>} */
-const warnedOptions = new Set();
+// The options that every call accepts: the signal, and those of fs that make no difference here.
+const HARMLESS_OPTIONS = new Set(["signal", "encoding", "highWaterMark", "mode", "flush", "autoClose", "emitClose", "maxRetries", "retryDelay"]);
 
 /**
  * Reports whether a value is a Date or a snapshot. Both are objects, so they could pass for options.
@@ -96,35 +94,29 @@ function notAState(options) {
 }
 
 /**
- * Warns, once for each name, of the options that a call does not take. They may be meant as conditions.
- * @param {"read" | "write"} what
+ * Refuses an option that a call does not take, since it may be meant as a condition or a dry run.
  * @param {unknown} options
  * @param {string[]} taken
  */
-function warnOfIgnored(what, options, taken) {
+function checkOptions(options, ...taken) {
   if (!options) return;
-  notAState(options);
-  const names = typeof options === "object"
-    ? Object.entries(options).filter(([, value]) => value !== undefined).map(([name]) => name)
-    : [`a ${typeof options} in place of the options`];
-  if (options instanceof AbortSignal) names.push("a signal in place of the options");
-  for (const name of names) {
-    if (taken.includes(name) || HARMLESS_OPTIONS.has(name) || warnedOptions.has(name)) continue;
-    warnedOptions.add(name);
-    process.emitWarning(`this ${what} ignores ${name}; stardust.d.ts lists its options`, {
-      type: "IgnoredOptionWarning", code: "STARDUST_IGNORED_OPTION",
-    });
+  plainOptions(options);
+  if (options instanceof AbortSignal) throw wrongType("options must be a plain object; pass a signal as { signal }");
+  for (const [name, value] of Object.entries(options)) {
+    if (value === undefined || value === null || taken.includes(name) || HARMLESS_OPTIONS.has(name)) continue;
+    throw wrongValue(`${name} is no option of this call, which takes ${taken.join(", ") || "none of its own"}; correct its spelling, or leave it out`);
   }
 }
 
-/** @type {(options: unknown, ...taken: string[]) => void} */
-const warnOfUnknownOptions = (options, ...taken) => warnOfIgnored("write", options, taken);
-/** @type {(options: unknown, ...taken: string[]) => void} */
-const warnOfUnknownReadOptions = (options, ...taken) => warnOfIgnored("read", typeof options === "object" && options, taken);
+/**
+ * Is checkOptions for a read, which may get an encoding in place of its options, or an index from Array's map.
+ * @type {(options: unknown, ...taken: string[]) => void}
+ */
+const checkReadOptions = (options, ...taken) => checkOptions(typeof options === "object" && options, ...taken);
 
 /** @param {{recursive?: boolean}} [options] */
 function mkdirFlags(options) {
-  if (typeof options === "object") warnOfUnknownOptions(options, "recursive"); // fs also takes a mode
+  if (typeof options === "object") checkOptions(options, "recursive"); // fs also takes a mode
   return options?.recursive ? Flag.RECURSIVE : Flag.EXCLUSIVE;
 }
 
@@ -209,7 +201,7 @@ const isStream = (data) => isIterableContent(data) && "pipe" in data && "on" in 
  * @param {string[]} others the names of the call's other options
  */
 function conditionsOf(options, ...others) {
-  warnOfUnknownOptions(options, "expectedRevision", "expectedEntity", ...others);
+  checkOptions(options, "expectedRevision", "expectedEntity", ...others);
   return [integer(options?.expectedRevision ?? 0, "expectedRevision"), integer(options?.expectedEntity ?? 0, "expectedEntity")];
 }
 
@@ -221,7 +213,7 @@ function conditionsOf(options, ...others) {
  */
 function writeArguments(options, flag) {
   const flags = writeFlags(options[flag], options);
-  const [revision, entity] = conditionsOf(options, flag, "exclusive", "attributes");
+  const [revision, entity] = conditionsOf(options, flag, "exclusive", "attributes", ...(flag === "flags" ? ["start"] : []));
   const { attributes } = options;
   return [flags, revision, entity, attributes === undefined || attributes === null ? null : objectText(attributes, "attributes")];
 }
@@ -257,13 +249,13 @@ function mergeOptions(options) {
  * @param {api.BranchOptions} [options]
  */
 function branchArguments(to, options) {
-  warnOfUnknownOptions(plainOptions(options), "tag");
+  checkOptions(plainOptions(options), "tag");
   return [text(to, "path"), options?.tag === undefined ? null : text(options.tag, "tag")];
 }
 
 /** @param {api.DeleteBranchOptions} [options] */
 function deleteBranchFlags(options) {
-  warnOfUnknownOptions(plainOptions(options), "force");
+  checkOptions(plainOptions(options), "force");
   return options?.force ? Flag.FORCE : 0;
 }
 
@@ -272,13 +264,13 @@ const timeoutOf = (timeout) => (timeout === undefined ? undefined : Number(integ
 
 /** @param {api.Page} options */
 function pageOf(options) {
-  warnOfUnknownReadOptions(options, "after", "limit");
+  checkReadOptions(options, "after", "limit");
   const { after = "", limit = Number.MAX_SAFE_INTEGER } = options;
   return { after: text(after, "after"), limit: Number(integer(limit, "limit", 1)) };
 }
 
 module.exports = {
-  branchArguments, bytesOf, conditionsOf, deleteBranchFlags, expectedOf, int32, integer, isDateOrSnapshot, isIterableContent, isStream, localPath, mergeOptions, mkdirFlags,
+  branchArguments, bytesOf, checkOptions, checkReadOptions, conditionsOf, deleteBranchFlags, expectedOf, int32, integer, isDateOrSnapshot, isIterableContent, isStream, localPath, mergeOptions, mkdirFlags,
   notAState, objectText, optionsOf, pageOf,
-  patchText, plainOptions, renameFlags, revisionOf, rmFlags, text, timeoutOf, warnOfUnknownOptions, warnOfUnknownReadOptions, writeArguments, wrongType, wrongValue,
+  patchText, plainOptions, renameFlags, revisionOf, rmFlags, text, timeoutOf, writeArguments, wrongType, wrongValue,
 };

@@ -6,7 +6,7 @@
 
 const { setImmediate } = require("node:timers/promises");
 const { promisify } = require("node:util");
-const { notAState } = require("./arguments");
+const { notAState, wrongValue } = require("./arguments");
 const { StardustError } = require("./errors");
 const { Lane } = require("./lane");
 const { Format, c } = require("./library");
@@ -56,12 +56,22 @@ function output(call, ...values) {
 }
 
 /**
+ * Refuses a member that JSON.stringify would leave out, so that the library could not refuse it as an unknown option.
+ * @param {string} name
+ * @param {unknown} value
+ */
+function refuseFunction(name, value) {
+  if (typeof value === "function") throw wrongValue(`${name || "the request"} is a function, which this call does not take; leave it out`);
+  return value;
+}
+
+/**
  * Returns a new document, or 0 for no request.
  * @param {api.Request} request
  */
 function parse(request) {
   if (request === undefined || request === null) return 0;
-  const data = Buffer.from(typeof request === "string" ? request : JSON.stringify(notAState(request)));
+  const data = Buffer.from(typeof request === "string" ? request : JSON.stringify(notAState(request), refuseFunction));
   return output(c.document_parse, data, data.length, Format.DUST);
 }
 

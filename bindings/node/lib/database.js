@@ -10,8 +10,8 @@
 const { pipeline } = require("node:stream/promises");
 const { clearTimeout, setTimeout } = require("node:timers");
 const {
-  branchArguments, bytesOf, conditionsOf, deleteBranchFlags, expectedOf, int32, integer, isDateOrSnapshot, isIterableContent, localPath, mergeOptions, mkdirFlags, notAState, optionsOf, patchText,
-  plainOptions, renameFlags, revisionOf, rmFlags, text, timeoutOf, warnOfUnknownOptions, warnOfUnknownReadOptions, writeArguments, wrongType, wrongValue,
+  branchArguments, bytesOf, checkOptions, checkReadOptions, conditionsOf, deleteBranchFlags, expectedOf, int32, integer, isDateOrSnapshot, isIterableContent, localPath, mergeOptions, mkdirFlags, notAState, optionsOf, patchText,
+  plainOptions, renameFlags, revisionOf, rmFlags, text, timeoutOf, writeArguments, wrongType, wrongValue,
 } = require("./arguments");
 const { done, doneAsync, onPool, output, valueOf, withRequest, withRequestAsync } = require("./calls");
 const { trackCommits, trackedSync } = require("./commits");
@@ -178,7 +178,7 @@ class Database extends View {
 
   /** @type {api.Database["transaction"]} */
   async transaction(build, options) {
-    warnOfUnknownOptions(options, "exclusive", "message", ...(options?.exclusive ? ["timeout"] : []));
+    checkOptions(options, "exclusive", "message", ...(options?.exclusive ? ["timeout"] : []));
     return this.#transact(options, Boolean(options?.exclusive), async (writer, context) => {
       const batch = await (options?.exclusive ? this.#exclusiveBatch(writer, timeoutOf(options.timeout)) : writer.call(c.db_batch, writer.handle, 0, null));
       return (await Transaction.run(batch, context, build)).revision;
@@ -187,7 +187,7 @@ class Database extends View {
 
   /** @type {api.Database["exclusively"]} */
   async exclusively(build, options = {}) {
-    warnOfUnknownOptions(options, "timeout", "message");
+    checkOptions(options, "timeout", "message");
     const { value } = await this.#transact(options, true, async (writer, context) =>
       Transaction.run(await this.#exclusiveBatch(writer, timeoutOf(options.timeout)), context, build));
     return value;
@@ -195,7 +195,7 @@ class Database extends View {
 
   /** @type {api.Database["atomically"]} */
   async atomically(build, options = {}) {
-    warnOfUnknownOptions(options, "timeout", "message");
+    checkOptions(options, "timeout", "message");
     const timeout = timeoutOf(options.timeout);
     const { value } = await this.#transact(options, true, async (writer, context) => {
       const timer = timeout === undefined ? undefined : setTimeout(writer.abort, timeout);
@@ -224,6 +224,7 @@ class Database extends View {
   /** @type {api.Database["callAsync"]} */
   async callAsync(operation, request, options) {
     if (!WRITES.includes(operation)) return super.callAsync(operation, request, options);
+    checkOptions(options);
     this.#guard.beforeWrite();
     return this.track(withRequestAsync(request, (given) => this.#write(this.live(), options, c.db_plugin_call, "objects", operation, given)));
   }
@@ -298,7 +299,7 @@ class Database extends View {
 
   /** @type {api.Database["rmdir"]} */
   rmdir(path, options) {
-    return this.#remove(path, Flag.DIRECTORY, options);
+    return this.#remove(path, Flag.DIRECTORY, options, "recursive"); // an option of fs; a directory with entries is refused all the same
   }
 
   /** @type {api.Database["unlink"]} */
@@ -319,8 +320,6 @@ class Database extends View {
   /** @type {api.Database["patch"]} */
   async patch(place, patch, options = {}) {
     if (typeof options !== "object") throw wrongType("options must be an object, such as { expectedRevision }");
-    const unknown = Object.keys(notAState(options)).find((name) => !["expectedRevision", "signal"].includes(name));
-    if (unknown) throw wrongValue(`${unknown} is no option; there are expectedRevision and signal`);
     const expected = expectedOf(options);
     this.#guard.beforeWrite();
     return withRequestAsync(patchText(patch), (given) => {
@@ -330,7 +329,8 @@ class Database extends View {
   }
 
   /** @type {api.Database["history"]} */
-  async history(path) {
+  async history(path, options = undefined) {
+    checkReadOptions(options);
     return (await this.atPath(path, (handle) => doneAsync(c.db_history, handle, path))).map(versionOf);
   }
 
@@ -364,14 +364,14 @@ class Database extends View {
 
   /** @type {api.Database["copy"]} */
   async copy(from, to, options) {
-    warnOfUnknownOptions(options, "at", "exclusive");
+    checkOptions(options, "at", "exclusive");
     this.#guard.beforeWrite();
     await this.#historyCall(from, options?.at, options, (writer, source) => writer.call(c.db_copy, writer.handle, from, text(to, "path"), source, renameFlags(options), 0));
   }
 
   /** @type {api.Database["restore"]} */
   async restore(path, at, options) {
-    warnOfUnknownOptions(options, "exact", "keepAttributes");
+    checkOptions(options, "exact", "keepAttributes");
     const flags = options?.exact ? Flag.EXACT : 0;
     this.#guard.beforeWrite();
     return this.#historyCall(path, requireRevision(at), options, (writer, then) => writer.call(c.db_restore, writer.handle, path, then, flags, 0));
@@ -385,7 +385,7 @@ class Database extends View {
   async diff(before, second = {}, third = undefined) {
     const isState = isDateOrSnapshot(second) || typeof second !== "object";
     const options = isState ? { ...plainOptions(third), after: second } : second;
-    warnOfUnknownReadOptions(options, "after", "path");
+    checkReadOptions(options, "after", "path");
     const { after, path = "/", signal } = options;
     return this.#historyCall(path, requireRevision(before), options, (writer, older) =>
       this.#snapshotOpener(writer.handle)(after, signal, (newer) => writer.call(c.db_diff, writer.handle, path, older, newer, 0)));
@@ -394,7 +394,7 @@ class Database extends View {
   /** @type {api.Database["log"]} */
   async *log(path = "/", options = {}) {
     const { before = 0, limit = Number.MAX_SAFE_INTEGER } = plainOptions(options);
-    warnOfUnknownReadOptions(options, "before", "limit");
+    checkReadOptions(options, "before", "limit");
     let end = integer(before, "before", 0);
     let left = integer(limit, "limit", 1);
     for (let size = Math.min(left, FIRST_ENTRIES); size > 0;) {
@@ -411,7 +411,7 @@ class Database extends View {
   /** @type {api.Database["undo"]} */
   async undo(revision, options = {}) {
     const { path = "/", dryRun } = plainOptions(options);
-    warnOfUnknownOptions(options, "path", "dryRun");
+    checkOptions(options, "path", "dryRun");
     if (!dryRun) this.#guard.beforeWrite();
     const undone = String(revisionOf(revision));
     const call = dryRun ? c.db_take_back_dry_run : c.db_take_back;
@@ -427,7 +427,7 @@ class Database extends View {
 
   /** @type {api.Database["branches"]} */
   async branches(options) {
-    warnOfUnknownOptions(options);
+    checkOptions(options);
     return branchesOf(await this.#historyCall("/", undefined, options, (writer) => writer.call(c.db_branches, writer.handle, 0)));
   }
 
@@ -459,7 +459,7 @@ class Database extends View {
   async setTag(name, revision = "latest", options = {}) {
     this.#guard.beforeWrite();
     text(name, "name");
-    warnOfUnknownOptions(options);
+    checkOptions(options);
     const given = revisionOf(revision);
     await this.track(this.#withWriter(this.live(), options, async (writer) => {
       const mayWait = typeof given === "string" && c.db_is_live(writer.handle);
@@ -470,7 +470,7 @@ class Database extends View {
 
   /** @type {api.Database["removeTag"]} */
   async removeTag(name, options) {
-    warnOfUnknownOptions(options);
+    checkOptions(options);
     this.#guard.beforeWrite();
     await this.track(this.#write(this.live(), options, c.db_remove_tag, text(name, "name")));
   }
@@ -502,6 +502,7 @@ class Database extends View {
 
   /** @type {api.Database["removeRetention"]} */
   async removeRetention(options) {
+    checkOptions(options);
     this.#guard.beforeWrite();
     await this.track(this.#write(this.live(), options, c.db_remove_retention));
   }
@@ -515,7 +516,7 @@ class Database extends View {
   /** @type {api.Database["changes"]} */
   async changes(after, options = {}) {
     const { path = "/", timeout, signal } = plainOptions(options);
-    warnOfUnknownReadOptions(options, "path", "timeout");
+    checkReadOptions(options, "path", "timeout");
     const milliseconds = timeout === undefined ? -1 : integer(timeout, "timeout", 0);
     let given = revisionOf(after);
     const mayWait = this.isConsistent && typeof given === "string" && !/^\s*\d+\s*$/.test(given); // digits may be a cursor
@@ -528,6 +529,7 @@ class Database extends View {
 
   /** @type {api.Database["compact"]} */
   async compact(options) {
+    checkOptions(options);
     this.#guard.beforeMaintenance();
     return this.#longWrite(options, (writer) => writer.call(c.db_compact, writer.handle, 0));
   }
@@ -591,7 +593,8 @@ class Database extends View {
   }
 
   /** @type {api.Database["backupAsync"]} */
-  backupAsync(path, options) {
+  async backupAsync(path, options) {
+    checkOptions(options);
     return abortable(options, (cancel) => doneAsync(c.db_backup, this.live(), localPath(path), silentWatch(cancel)));
   }
 
@@ -601,7 +604,8 @@ class Database extends View {
   }
 
   /** @type {api.Database["checkAsync"]} */
-  checkAsync(options) {
+  async checkAsync(options) {
+    checkOptions(options);
     return abortable(options, (cancel) => doneAsync(c.db_check, this.live(), silentWatch(cancel)));
   }
 

@@ -8,13 +8,13 @@ const { integer, objectText, plainOptions, wrongType, wrongValue } = require("./
 const { done, doneAsync } = require("./calls");
 const { matchOf } = require("./entries");
 const { asFsError } = require("./errors");
-const { Owner } = require("./handles");
+const { Owner, releaseWhenCollected } = require("./handles");
 const { outcome } = require("./jobs");
 const { Flag, c } = require("./library");
 const { abortable } = require("./watch");
 
-/** Releases a search that was neither finished nor returned. To release one twice does no harm. */
-const abandoned = new FinalizationRegistry(c.search_release);
+/** Releases a search that was neither finished nor returned. */
+const abandoned = releaseWhenCollected(c.search_release);
 
 /**
  * Refuses what JSON.stringify would drop or empty. A filter would then match more, or other nodes.

@@ -94,4 +94,14 @@ class Stream extends Owner {
   }
 }
 
-module.exports = { Cancel, Owner, Stream };
+/**
+ * Returns a registry that releases a handle once its object is collected. To release a handle twice does no harm.
+ * @param {(handle: number) => unknown} release
+ * @returns {FinalizationRegistry<number>}
+ */
+function releaseWhenCollected(release) {
+  // The engine must get a function of JavaScript. Node 24 would call a native one also after it has unloaded koffi, and crash.
+  return new FinalizationRegistry((handle) => release(handle));
+}
+
+module.exports = { Cancel, Owner, Stream, releaseWhenCollected };

@@ -47,19 +47,11 @@ async function serializeOpens(path, open) {
   }
 }
 
-/** @param {api.LocalPath} path */
-function fileOf(path) {
-  if (path === ":memory:") {
-    process.emitWarning('":memory:" is the name of an ordinary file, which stays; use Database.temporary() in its place', "StardustWarning");
-  }
-  return localPath(path);
-}
-
 /** @param {api.Request} options */
 function logOf(options) {
   const { log } = Object(notAState(options));
   if (log !== undefined && typeof log !== "function") throw wrongType("log must be a function");
-  return log; // JSON leaves a function out, so the library does not see it
+  return log;
 }
 
 /**
@@ -67,9 +59,9 @@ function logOf(options) {
  * @param {api.Request} options
  */
 function openSync(path, options = PLUGINS) {
-  const file = fileOf(path);
+  const file = localPath(path);
   const log = logOf(options);
-  const handle = withRequest(options, (given) => output(c.db_open_until, file, given, lifetime.cancelOfThread()));
+  const handle = withRequest(log ? { ...Object(options), log: undefined } : options, (given) => output(c.db_open_until, file, given, lifetime.cancelOfThread()));
   return new Opened(handle, file, log);
 }
 
@@ -78,9 +70,9 @@ function openSync(path, options = PLUGINS) {
  * @param {api.OpenOptions & {temporary?: boolean}} [options]
  */
 async function openAsync(path, options) {
-  const file = fileOf(path);
+  const file = localPath(path);
   const log = logOf(options);
-  const handle = await withRequestAsync({ ...PLUGINS, ...options }, (given) => {
+  const handle = await withRequestAsync({ ...PLUGINS, ...options, log: undefined }, (given) => {
     const open = () => outputAsync(c.db_open_until, file, given, lifetime.cancelOfThread());
     return options?.readOnly || options?.temporary ? open() : serializeOpens(resolve(file), open);
   });

@@ -4,7 +4,7 @@
 /** @import * as api from "../stardust" */
 
 const { posix } = require("node:path");
-const { optionsOf, pageOf, text, warnOfUnknownReadOptions } = require("./arguments");
+const { checkReadOptions, optionsOf, pageOf, text } = require("./arguments");
 const { tryNonblocking, doneAsync, yieldSometimes, outputAsync } = require("./calls");
 const { NODE_SIZE, entriesOf, statsOf } = require("./entries");
 const { StardustError, asFsError } = require("./errors");
@@ -138,8 +138,9 @@ class Reader extends Owner {
   }
 
   /** @type {api.Reader["walk"]} */
-  walk(path = "/") {
-    return walk(this, path);
+  async *walk(path = "/", options = undefined) {
+    checkReadOptions(options);
+    yield* walk(this, path);
   }
 
   /** @type {api.Reader["find"]} */
@@ -173,7 +174,7 @@ class Reader extends Owner {
    * @returns {Promise<any>}
    */
   async readFile(path, options) {
-    warnOfUnknownReadOptions(options, "flag");
+    checkReadOptions(options, "flag");
     const { encoding, signal } = optionsOf(options);
     signal?.throwIfAborted();
     const { content } = await (signal && this.isConsistent ? this.#readOnPool(path, signal) : this.readVersion(path));
@@ -182,7 +183,8 @@ class Reader extends Owner {
   }
 
   /** @type {api.Reader["readVersion"]} */
-  async readVersion(path) {
+  async readVersion(path, options = undefined) {
+    checkReadOptions(options);
     const { bytes, version } = quickBuffer;
     const isKnown = this.#quick && this.handle && tryNonblocking(c.db_read_file, this.#quick, text(path, "path"), bytes, bytes.length, version);
     if (isKnown && quickBuffer.size() <= bytes.length) return yieldSometimes(quickBuffer.file(true));
@@ -210,13 +212,14 @@ class Reader extends Owner {
 
   /** @type {api.Reader["createReadStream"]} */
   createReadStream(path, options) {
-    warnOfUnknownReadOptions(options, "flags", "end");
+    checkReadOptions(options, "flags", "start", "end");
     const open = () => this.readAtPath(path, (handle, prefix) => outputAsync(c[`${prefix}_open_file`], handle, path), optionsOf(options).signal);
     return readStream(text(path, "path"), open, optionsOf(options));
   }
 
   /** @type {api.Reader["stat"]} */
-  async stat(path) {
+  async stat(path, options = undefined) {
+    checkReadOptions(options, "bigint", "throwIfNoEntry"); // those of fs
     const isKnown = this.#quick && this.handle && tryNonblocking(c.stat, this.#quick, text(path, "path"), 0, quickBuffer.bytes);
     if (isKnown) return yieldSometimes(statsOf(quickBuffer.bytes, path));
     const node = Buffer.allocUnsafe(NODE_SIZE);
@@ -225,7 +228,8 @@ class Reader extends Owner {
   }
 
   /** @type {api.Reader["exists"]} */
-  async exists(path) {
+  async exists(path, options = undefined) {
+    checkReadOptions(options);
     try {
       await this.stat(path);
       return true;
@@ -242,7 +246,7 @@ class Reader extends Owner {
    * @returns {Promise<any[]>}
    */
   async readdir(path = "/", options = {}) {
-    warnOfUnknownReadOptions(options, "withFileTypes", "recursive");
+    checkReadOptions(options, "withFileTypes", "recursive");
     /** @type {api.ReaddirOptions} */
     const { withFileTypes, recursive, encoding } = typeof options === "string" ? { encoding: options } : (options ?? {});
     const top = posix.resolve("/", text(path, "path"));

@@ -9,8 +9,8 @@
 /** @import { Writer } from "./writer" */
 
 const {
-  branchArguments, bytesOf, conditionsOf, deleteBranchFlags, expectedOf, integer, isIterableContent, isStream, mergeOptions, mkdirFlags, optionsOf, patchText, plainOptions, renameFlags, rmFlags,
-  text, warnOfUnknownOptions, warnOfUnknownReadOptions, writeArguments, wrongValue,
+  branchArguments, bytesOf, checkOptions, checkReadOptions, conditionsOf, deleteBranchFlags, expectedOf, integer, isIterableContent, isStream, mergeOptions, mkdirFlags, optionsOf, patchText, plainOptions, renameFlags, rmFlags,
+  text, writeArguments, wrongValue,
 } = require("./arguments");
 const { tryNonblocking, done, doneAsync, yieldSometimes, onPool, outputAsync, withRequestAsync } = require("./calls");
 const { branchesOf } = require("./entries");
@@ -119,7 +119,7 @@ class Transaction extends Reader {
    * @type {api.Transaction["createReadStream"]}
    */
   createReadStream(path, options) {
-    warnOfUnknownReadOptions(options, "flags", "end");
+    checkReadOptions(options, "flags", "start", "end");
     const stream = readStream(text(path, "path"), () => opened, optionsOf(options));
     /** @type {Promise<number>} */
     const opened = this.atPath(path, (handle) => outputAsync(c.batch_open_file, handle, path));
@@ -128,7 +128,8 @@ class Transaction extends Reader {
   }
 
   /** @type {api.Transaction["attributes"]} */
-  attributes(path) {
+  async attributes(path, options = undefined) {
+    checkReadOptions(options);
     return this.atPath(path, (handle) => doneAsync(c.batch_attributes, handle, path));
   }
 
@@ -249,7 +250,7 @@ class Transaction extends Reader {
     const flags = renameFlags(options);
     const at = options?.at;
     return this.#addInOrder(from, () => {
-      warnOfUnknownOptions(options, "at", "exclusive");
+      checkOptions(options, "at", "exclusive");
       return this.#withState(at, options?.signal, (source) => doneAsync(c.batch_copy, this.live(), from, text(to, "path"), source, flags));
     });
   }
@@ -297,7 +298,7 @@ class Transaction extends Reader {
 
   /** @type {api.Transaction["rmdir"]} */
   rmdir(path, options) {
-    return this.#edit(c.batch_remove_if_entity, path, () => [Flag.DIRECTORY, ...conditionsOf(options)]);
+    return this.#edit(c.batch_remove_if_entity, path, () => [Flag.DIRECTORY, ...conditionsOf(options, "recursive")]);
   }
 
   /** @type {api.Transaction["unlink"]} */

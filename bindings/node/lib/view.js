@@ -3,10 +3,11 @@
 
 /** @import * as api from "../stardust" */
 
-const { integer, localPath, notAState, pageOf, text } = require("./arguments");
+const { checkOptions, checkReadOptions, integer, localPath, pageOf, text } = require("./arguments");
 const { doneAsync, output, outputAsync, valueOf, withRequest, withRequestAsync } = require("./calls");
 const { entriesOf } = require("./entries");
 const { StardustError, asFsError } = require("./errors");
+const { releaseWhenCollected } = require("./handles");
 const { c } = require("./library");
 const { snapshotOf } = require("./live");
 const { Reader, walk } = require("./reader");
@@ -14,8 +15,8 @@ const { abortable, silentWatch, watched } = require("./watch");
 
 const PAGE = 1000; // entries of a listing that one call fetches
 
-/** Releases the snapshot of a listing that was neither finished nor returned. To release one twice does no harm. */
-const abandoned = new FinalizationRegistry(c.snapshot_release);
+/** Releases the snapshot of a listing that was neither finished nor returned. */
+const abandoned = releaseWhenCollected(c.snapshot_release);
 
 /**
  * Yields the entries of a directory in a snapshot, or nothing if an erase has removed the directory meanwhile.
@@ -94,7 +95,8 @@ class View extends Reader {
   }
 
   /** @type {api.View["attributes"]} */
-  async attributes(place) {
+  async attributes(place, options = undefined) {
+    checkReadOptions(options);
     if (typeof place === "string") return this.readAtPath(place, (handle, prefix) => doneAsync(c[`${prefix}_path_attributes`], handle, place));
     return this.track(doneAsync(this.#function("attributes"), this.live(), integer(place, "entity")));
   }
@@ -121,7 +123,8 @@ class View extends Reader {
   }
 
   /** @type {api.View["walk"]} */
-  async *walk(path = "/") {
+  async *walk(path = "/", options = undefined) {
+    checkReadOptions(options);
     if (this.list !== View.prototype.list) { // a snapshot would bypass a subclass's list
       yield* walk(this, path);
       return;
@@ -165,7 +168,7 @@ class View extends Reader {
 
   /** @type {api.View["callAsync"]} */
   async callAsync(operation, request, options) {
-    notAState(options);
+    checkOptions(options);
     const call = withRequestAsync(request, (given) => outputAsync(this.#function("call"), this.live(), "objects", text(operation, "operation"), given));
     return valueOf(await this.track(call));
   }

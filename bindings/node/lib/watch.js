@@ -4,7 +4,7 @@
 /** @import * as api from "../stardust" */
 
 const koffi = require("koffi");
-const { notAState } = require("./arguments");
+const { checkOptions, notAState } = require("./arguments");
 const { done, withRequestAsync } = require("./calls");
 const { StardustError } = require("./errors");
 const { Cancel } = require("./handles");
@@ -21,7 +21,9 @@ const silentWatch = (cancel) => ({ progress: null, problem: null, context: null,
  * @param {api.Watch | undefined} watch
  * @param {(watch: object) => number} call
  */
-function watched({ progress, problem, cancel } = {}, call) {
+function watched(watch, call) {
+  checkOptions(watch, "progress", "problem", "cancel");
+  const { progress, problem, cancel } = watch ?? {};
   /** @type {unknown[]} */
   const thrown = [];
   /** @type {koffi.IKoffiRegisteredCallback[]} */

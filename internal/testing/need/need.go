@@ -20,6 +20,7 @@ const (
 	Versitygw       Thing = "versitygw"          // the S3 server, built into bin/
 	VersitygwSuite  Thing = "versitygw-suite"    // the tests that it brings, built into bin/
 	Node            Thing = "node"               // Node.js 20 or later
+	CurrentNode     Thing = "current-node"       // the current Node.js, from conda-forge, in bin/
 	SlateDB         Thing = "slatedb"            // SlateDB for Node.js, by npm
 	SlateDBPython   Thing = "slatedb-python"     // SlateDB for Python, by pip, in bin/
 	Cargo           Thing = "cargo"              // Rust, with clippy and rustfmt
@@ -125,6 +126,7 @@ func entries() []entry {
 		{Versitygw, "the S3 driver, commands and endpoint against a real server", deps, built("versitygw")},
 		{VersitygwSuite, "the S3 endpoint with the tests of versitygw", deps, built("versitygw-suite")},
 		{Node, "the end-to-end tests and the JavaScript client", "install Node.js 20 or later", node},
+		{CurrentNode, "the package for Node.js on the current Node.js", deps + ", with micromamba", built("_node-current/bin/node")},
 		{SlateDB, "SlateDB 0.12 behind the sidecar", deps + ", with npm", module("e2e/slatedb/node_modules/@slatedb/uniffi")},
 		{SlateDBPython, "today's SlateDB behind the sidecar", deps + ", with pip", built("_slatedb")},
 		{Cargo, "the crate for Rust", "install Rust with rustup", program("cargo")},
