@@ -22,9 +22,12 @@ from django.core.files.base import ContentFile
 from django.core.files.storage import default_storage, storages
 from django.core.files.uploadedfile import SimpleUploadedFile
 from django.db import connection, models
+from django.db.migrations.autodetector import MigrationAutodetector
+from django.db.migrations.state import ProjectState
 from django.db.migrations.writer import MigrationWriter
 from django.http import FileResponse, Http404
 from django.test import RequestFactory, override_settings
+from django.utils.deconstruct import deconstructible
 from PIL import Image
 
 import stardust
@@ -346,6 +349,30 @@ def test_the_other_calls_of_a_storage(storage):
     other = StardustStorage("db", base_url="https://files.example/x")
     assert other.url("a?b") == "https://files.example/x/a%3Fb"
     assert MigrationWriter.serialize(other)[0] == "stardust.django.StardustStorage('db', base_url='https://files.example/x')"
+
+
+@deconstructible
+class PrivateStorage(StardustStorage):
+    def __init__(self, secret):
+        super().__init__("db", passphrase=secret)
+
+
+@pytest.mark.parametrize("make", [
+    lambda: StardustStorage("db", passphrase="sesame"), lambda: StardustStorage("db", identities=["sesame"]), lambda: PrivateStorage("sesame"),
+    lambda: StardustStorage("db", options={"encryption": {"passphrase": "sesame"}}), lambda: StardustStorage("db", options="encryption {passphrase sesame}"),
+])
+def test_no_key_gets_into_a_migration(make):
+    with pytest.raises(ValueError, match="give the field a function") as raised:
+        MigrationWriter.serialize(models.FileField(storage=make()))
+    assert "sesame" not in str(raised.value) + repr(make().deconstruct())
+    compared = MigrationAutodetector(ProjectState(), ProjectState()).deep_deconstruct  # as migrate and an existing migration need
+    assert compared(models.FileField(storage=make())) == compared(models.FileField(storage=make()))
+
+
+def test_memory_is_refused_as_a_database():
+    for make in StardustStorage, StardustFileSystem:
+        with pytest.raises(ValueError, match="no in-memory mode"):
+            make(":memory:")
 
 
 def test_no_name_leaves_the_location(storage):

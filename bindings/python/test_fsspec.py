@@ -224,6 +224,17 @@ def test_a_name_that_exists_is_no_pattern(fs, tmp_path_factory):
     assert fs.find("/") == ["/copy", "/d1/f1", "/d1/f[1]", "/e[1]/f1", "/put"]
 
 
+def test_brackets_alone_make_no_pattern_for_rm_and_mv(fs):
+    fs.pipe(dict.fromkeys(["scan1.pdf", "d1/a.txt", "part-1.csv", "part-x.csv"], b""))
+    for gone in "scan[1].pdf", ["scan[1].pdf"], "d[1]", "d[1]/a.txt", "d[1]/*.txt":
+        for change in fs.rm, lambda path, **options: fs.mv(path, "moved/", **options):
+            for scope in contextlib.nullcontext(), fs.transaction:
+                with pytest.raises(FileNotFoundError), scope:
+                    change(gone, recursive=True)
+    fs.rm("part-[0-9]*")
+    assert (fs.find("/"), fs.glob("/scan[1].pdf")) == (["/d1/a.txt", "/part-x.csv", "/scan1.pdf"], ["/scan1.pdf"])
+
+
 def test_a_walk_leaves_out_what_its_loop_has_removed(fs):
     fs.pipe(dict.fromkeys(["a/1", "b/1", "b/2", "c/d/1"], b""))
     walk = fs.walk("/")
@@ -250,23 +261,18 @@ def test_an_encrypted_database_works_by_url_beside_its_own_handle(fs):
 
 
 @pytest.mark.parametrize("shared", [False, True])
-def test_a_file_of_an_encrypted_database_outlives_the_program_s_own_handle(tmp_path, shared):
-    with stardust.Database(tmp_path / "db", passphrase="secret", shared=shared) as db:
-        db.write_bytes("a", b"text")
-        file = fsspec.filesystem("stardust", database=tmp_path / "db", passphrase="secret").open("a")
-    with file:
-        assert file.read() == b"text"
-
-
-def test_a_shared_encrypted_database_is_written_beside_the_program_s_transaction(tmp_path):
-    fs = fsspec.filesystem("stardust", database=tmp_path / "db", passphrase="secret")
-    with stardust.Database(tmp_path / "db", passphrase="secret", shared=True) as db, db.transaction() as tx:
-        tx.write_bytes("a", b"a")
-        file = fs.open("late", "wb")
-        fs.pipe("log", b"log")
-    with file:
-        file.write(b"late")
-    assert fs.cat("/*") == {"/a": b"a", "/late": b"late", "/log": b"log"}
+@pytest.mark.parametrize("passphrase", [None, "secret"])
+def test_the_program_s_own_database_is_borrowed_whether_or_not_it_is_encrypted(tmp_path, passphrase, shared):
+    fs = fsspec.filesystem("stardust", database=tmp_path / "db", passphrase=passphrase)
+    with stardust.Database(tmp_path / "db", passphrase=passphrase, shared=shared) as db:
+        with db.transaction() as tx:
+            tx.write_bytes("a", b"a")
+            with pytest.raises(ValueError, match="not be part"):
+                fs.pipe("beside", b"")
+        fs.pipe("after", b"after")
+        assert fs.cat("/*") == {"/a": b"a", "/after": b"after"}
+        with pytest.raises(stardust.Error, match="wrong_key" if passphrase else "not_encrypted"):
+            fsspec.filesystem("stardust", database=tmp_path / "db", passphrase="other").pipe("stranger", b"")
 
 
 def test_a_subclass_keeps_what_it_sets_during_a_find(fs):

@@ -200,9 +200,9 @@ class Calls(Case):
         self.run_program("import ctypes; ctypes.pythonapi.Py_IncRef(ctypes.py_object(stardust.Database.temporary()))")  # never collected
         self.assertEqual(os.listdir(os.path.dirname(self.path)), [])
 
-    def test_memory_is_a_file_and_warns(self):
-        self.assertIn(b"Database.temporary()", self.run_program("stardust.Database(':memory:').close()").stderr)
-        self.assertEqual(os.listdir(os.path.dirname(self.path)), [":memory:"])
+    def test_memory_is_refused(self):
+        self.assertIn(b"Database.temporary()", self.run_program("pass\ntry: stardust.Database(':memory:')\nexcept ValueError as error: print(error)").stdout)
+        self.assertEqual(os.listdir(os.path.dirname(self.path)), [])
 
 
 if __name__ == "__main__":

@@ -6,7 +6,6 @@ import inspect
 import os
 import sys
 import threading
-import warnings
 import weakref
 from datetime import timedelta
 from typing import Any, Callable, ContextManager, Iterable, Iterator, Mapping, Sequence, TypeVar, cast
@@ -159,8 +158,6 @@ class Database(Writable):
         if not isinstance(given, dict):
             raise invalid("options: must be an object")
         given.update(more)
-        if local_path(path) == b":memory:":
-            warnings.warn('":memory:" is the name of an ordinary file, which stays; use Database.temporary() in its place', stacklevel=2)
         self._prepare(Opening(local_path(path), given, seconds(write_timeout, "write_timeout")))
         try:
             self._opening.open(self)

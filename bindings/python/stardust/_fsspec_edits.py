@@ -120,7 +120,7 @@ class Edits:
 
     def rm(self, path: str | list[str], recursive: bool, maxdepth: int | None) -> None:
         whole = recursive and maxdepth is None
-        kinds = {one: self._kind(one, details) for one, details in expand(self.fs, path, recursive and not whole, maxdepth).items()}
+        kinds = {one: self._kind(one, details) for one, details in expand(self.fs, path, recursive and not whole, maxdepth, removes=True).items()}
         if not recursive:
             _refuse_directories(kinds)
         if kinds.pop("/", None) and whole:  # the root is emptied, and stays
@@ -146,7 +146,7 @@ class Edits:
     def _plan_moves(self, source: Any, target: Any, recursive: bool, maxdepth: int | None) -> tuple[dict[str, str], list[tuple[str, str]]]:
         """Returns the kinds of the sources, and what moves where. No source lies within another, unless the caller has listed them so."""
         is_list = isinstance(source, list)
-        found = dict.fromkeys(normalize(source)) if is_list and isinstance(target, list) else expand(self.fs, source, maxdepth=maxdepth)
+        found = dict.fromkeys(normalize(source)) if is_list and isinstance(target, list) else expand(self.fs, source, maxdepth=maxdepth, removes=True)
         kinds = {path: self._kind(path, details) for path, details in found.items()}
         to = normalize(target)
         if isinstance(target, list):
@@ -154,7 +154,7 @@ class Edits:
             if len(sources) != len(target):
                 raise invalid(f"mv: {len(sources)} paths cannot move to {len(target)}")
             return kinds, list(zip(sources, to))
-        if not is_list and not pattern_of(self.fs, source):
+        if not is_list and not pattern_of(self.fs, source, removes=True):
             one = normalize(source)
             into = one != to and (str(target).endswith("/") or self.peek_kind(to) == "directory")
             only_contents = str(source).endswith("/") and kinds[one] == "directory"

@@ -32,23 +32,28 @@ def ancestors(path: str) -> list[str]:
     return [path[:end] for end in range(1, len(path)) if path[end] == "/"]
 
 
-def pattern_of(fs: AbstractFileSystem, path: Any) -> str | None:
+def pattern_of(fs: AbstractFileSystem, path: Any, removes: bool = False) -> str | None:
     """Returns a path as a glob pattern, with the part that exists escaped. Returns None if the whole path is
     literal.
+
+    For a call that removes its matches, a name without * or ? is literal too. Otherwise a second rm of scan[1].pdf would
+    remove scan1.pdf.
     """
     whole = top = str(fs._strip_protocol(path))
     while glob.has_magic(top) and not fs.exists(top):
         top = posixpath.dirname(top)
-    return None if top == whole else glob.escape(top) + whole[len(top):]
+    names = whole[len(top):].split("/")
+    is_wild = [bool(re.search("[*?]" if removes else r"[*?\[]", name)) for name in names]
+    return glob.escape(top) + "/".join(name if wild else glob.escape(name) for name, wild in zip(names, is_wild)) if any(is_wild) else None
 
 
-def expand(fs: AbstractFileSystem, paths: Any, recursive: bool = False, maxdepth: int | None = None) -> Found:
-    """Expands patterns and directories as fsspec's expand_path does, but takes existing names literally."""
+def expand(fs: AbstractFileSystem, paths: Any, recursive: bool = False, maxdepth: int | None = None, removes: bool = False) -> Found:
+    """Expands patterns and directories as fsspec's expand_path does, but takes names literally where pattern_of does."""
     if maxdepth is not None and maxdepth < 1:
         raise ValueError("maxdepth must be at least 1")
     found: Found = {}
     for path in [paths] if isinstance(paths, str) or hasattr(paths, "__fspath__") else paths:
-        pattern = pattern_of(fs, path)
+        pattern = pattern_of(fs, path, removes)
         tops = fs.glob(pattern, maxdepth=maxdepth, detail=True) if pattern else {fs._strip_protocol(path): None}
         depth = maxdepth - 1 if pattern and maxdepth else maxdepth
         for top, details in tops.items():

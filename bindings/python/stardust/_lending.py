@@ -15,7 +15,7 @@ from contextlib import suppress
 from typing import Any, Callable
 
 from ._database import Database, writers
-from ._library import after_fork, c
+from ._library import after_fork
 from ._opening import before_writing
 
 _SWEEP_INTERVAL = 0.1  # seconds between two checks for idle databases
@@ -74,7 +74,7 @@ def borrow(path: str, write: bool, options: dict[str, Any], lock_timeout: float 
             _start_sweeper()
         known = path, _inode(path), repr(options)  # no database is lent to whoever lacks its keys
         if (*known, True) not in _lent:
-            own = _opened_by_the_program(path, write, options)
+            own = _opened_by_the_program(path, options)
             if own is not None:
                 return Loan(own)
         lent = _lent.get((*known, True)) or _lent.get((*known, write))
@@ -144,28 +144,17 @@ def _sweep() -> None:
                 return
 
 
-def _opened_by_the_program(path: str, write: bool, options: dict[str, Any]) -> Database | None:
+def _opened_by_the_program(path: str, options: dict[str, Any]) -> Database | None:
     """Returns the database that the program writes itself, for which a second writer would wait in vain.
 
     Its files end when the program closes it, and it refuses writes during the program's transactions.
-    Programs for release 0.5 expect neither if it is encrypted, so then it is lent only as a last resort.
     """
     database = writers.get(path)
     if database is None or not database._handle:
         return None
-    if not database.keys():
-        return database
-    if not write or _admits_writers(database):
-        return None
-    _open(path, False, None, **options).close()  # raises unless the keys open the file
+    if database.keys() or options["passphrase"] is not None or options["identities"] is not None:
+        _open(path, False, None, **options).close()  # raises unless the keys fit the file
     return database
-
-
-def _admits_writers(database: Database) -> bool:
-    """Reports whether the file's holder, which is this database or the one that it has joined, takes guests."""
-    options = database._opening.options
-    shares = os.name != "nt" and (options.get("shared") or options.get("sharedOnly"))  # Windows has no guests
-    return bool(shares or c.db_is_guest(database._handle))
 
 
 class _ExitDelay:

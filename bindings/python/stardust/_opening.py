@@ -13,6 +13,7 @@ from ._calls import Owner, document, done
 from ._errors import Error, invalid
 from ._library import after_fork, c
 from ._log import log
+from ._types import Path
 
 _LOCK_TIMEOUT, _LOCK_STEP = 5000, 250  # milliseconds; Ctrl-C is noticed between two steps
 
@@ -48,6 +49,13 @@ def seconds(value: float | None, name: str) -> float | None:
     if value is not None and not value >= 0:
         raise invalid(f"{name}: {value} seconds; it cannot be negative")
     return value
+
+
+def file_name(path: Path) -> str:
+    """Returns a database's path, for a caller that makes it absolute. Refuses ":memory:", which the library would then not recognize."""
+    if os.fsdecode(path) == ":memory:":
+        raise invalid('there is no in-memory mode; use a file in a temporary directory, or write "./:memory:" for a file of that name')
+    return os.fsdecode(path)
 
 
 def close_database(handle: int) -> None:

@@ -17,7 +17,7 @@ from contextvars import Context
 from datetime import datetime, timezone
 from tempfile import SpooledTemporaryFile
 from types import TracebackType
-from typing import IO, Any, AsyncIterator, Iterator, Mapping, cast
+from typing import IO, Any, AsyncIterator, Dict, Iterator, Mapping, Tuple, cast
 
 from asgiref.sync import sync_to_async  # type: ignore[import]
 from django.conf import settings  # type: ignore[import]
@@ -33,10 +33,13 @@ from django.utils.http import http_date  # type: ignore[import]
 
 from ._database import Database
 from ._errors import Error
+from ._opening import file_name
 from ._types import Erased, Path, Stat
 
 _NAMES_TO_TRY = 100  # a subclass whose get_available_name returns a taken name must not loop for ever
 _BLOCK = 128 << 10  # bytes of a response at a time
+
+_Arguments = Tuple[Tuple[Any, ...], Dict[str, Any]]  # the positional and the keyword arguments of a call
 
 
 class StardustFile(File):  # type: ignore[misc]
@@ -80,6 +83,35 @@ class _Overwriting(Storage):  # type: ignore[misc]
         return file_root + file_ext
 
 
+class _Withheld:
+    """Stands for a key among a storage's arguments. Django can compare it, as migrate does, but refuses to write it into a
+    migration, with an error that shows its repr.
+    """
+
+    def __repr__(self) -> str:
+        return (
+            "<the key of a StardustStorage, which must stay out of migrations; "
+            'give the field a function that returns the storage, such as one that returns storages["name"]>'
+        )
+
+
+_WITHHELD = _Withheld()
+
+
+def _without_keys(arguments: _Arguments, options: Mapping[str, Any]) -> _Arguments:
+    """Returns a storage's arguments with _WITHHELD in place of the keys among its options. It compares values, since a subclass
+    may take a key under any name.
+    """
+    keys = [options.get("passphrase"), options.get("identities")]
+    if "encryption" in (options.get("options") or ""):
+        keys.append(options["options"])
+
+    def without_key(value: Any) -> Any:
+        return _WITHHELD if value and value in keys else value
+
+    return tuple(map(without_key, arguments[0])), {name: without_key(value) for name, value in arguments[1].items()}
+
+
 @deconstructible
 class StardustStorage(Storage):  # type: ignore[misc]
     """Keeps files in a database, which any number of threads and processes share. It opens that at its first use.
@@ -88,6 +120,8 @@ class StardustStorage(Storage):  # type: ignore[misc]
     base_url is where they are served; None means MEDIA_URL. retention has the keywords of
     Database.set_retention: that policy is stored, and applied. With allow_overwrite, save replaces
     the file of a taken name. Other options are keywords of Database.
+
+    A storage with a key cannot be written into a migration, so give a field a function that returns it.
     """
 
     def __init__(
@@ -96,8 +130,9 @@ class StardustStorage(Storage):  # type: ignore[misc]
     ) -> None:
         if not database:
             raise ImproperlyConfigured('StardustStorage needs the option "database", which is the path of its file')
-        self._file = os.path.abspath(database)
+        self._file = os.path.abspath(file_name(database))
         self._options: dict[str, Any] = {"shared": True, "maintain": retention is not None, **options}
+        self._constructor_args: _Arguments = _without_keys(self._constructor_args, options)  # what deconstructible gives a migration
         self._retention = retention
         self._base_url = base_url
         self._allow_overwrite = allow_overwrite

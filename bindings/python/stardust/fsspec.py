@@ -35,7 +35,7 @@ from ._fsspec_output import Output
 from ._fsspec_paths import Found, Matches, ancestors, expand, normalize, pattern_of, plan_copy, to_library_pattern
 from ._fsspec_transaction import FileSystemTransaction
 from ._lending import Loan, before_exit, borrow
-from ._opening import seconds
+from ._opening import file_name, seconds
 from ._raw import Opener
 from ._snapshot import Snapshot
 from ._transaction import Transaction
@@ -92,7 +92,7 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
         if database is not None and fo is not None:
             raise invalid("the database is named twice: after :: and by the option database")
         self._database: Database | str
-        self._database = source if isinstance(source, Database) else os.path.realpath(os.path.expanduser(os.fsdecode(source)))
+        self._database = source if isinstance(source, Database) else os.path.realpath(os.path.expanduser(file_name(source)))
         self._options: dict[str, Any] = {"passphrase": passphrase, "identities": identities, "write_timeout": write_timeout}
         self._options.update(fast_commits=fast_commits, checksum_reads=checksum_reads)
         self._keep_open = seconds(keep_open, "keep_open") or 0
