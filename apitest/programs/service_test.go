@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -16,7 +15,6 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history"
 	"github.com/stardustdb/stardust/internal/inside"
-	"github.com/stardustdb/stardust/internal/testing/logtest"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -191,13 +189,13 @@ func TestATemporaryDatabaseLeavesNothing(t *testing.T) {
 	wantLeft(0)
 }
 
-func TestMemoryIsAFileAndWarns(t *testing.T) {
+func TestTheNameOfSQLitesMemoryIsRefused(t *testing.T) {
 	need.NotOnWindows(t, "no name has a colon")
 	t.Chdir(t.TempDir())
-	log := new(logtest.Log)
-	openAt(t, ":memory:", &stardust.Options{Logger: log.Logger(slog.LevelWarn)})
-	_, err := os.Stat(":memory:")
-	if err != nil || !strings.Contains(log.String(), "the option temporary") {
-		t.Errorf("%v; the log has %s", err, log)
+	_, err := stardust.Open(":memory:", nil)
+	left, _ := os.ReadDir(".")
+	if !errors.Is(err, stardust.StatusInvalidArgument) || !strings.Contains(err.Error(), "the option temporary") || len(left) > 0 {
+		t.Errorf("%v, which has left %v", err, left)
 	}
+	openAt(t, "./:memory:", nil)
 }

@@ -79,18 +79,19 @@ func TestAJobFitsASmallContainerWithAReadOnlyRootAndNoHome(t *testing.T) {
 	}
 }
 
-func TestAWriterWarnsIfItsFileIsMountedAlone(t *testing.T) {
-	const warning = "mount the directory instead"
+func TestAFileThatIsMountedAloneCanOnlyBeRead(t *testing.T) {
 	said := inContainer(t, `
 		mkdir host alone whole && touch alone/app.stardust
 		$stardust create host/app.stardust
-		mount --bind host whole && $stardust mkdir whole/app.stardust /a
-		mount --bind host/app.stardust alone/app.stardust && $stardust ls alone/app.stardust
-		echo now && $stardust --quiet mkdir alone/app.stardust /b`)
-	before, after, _ := strings.Cut(said, "now\n")
-	if strings.Contains(before, warning) || strings.Count(after, warning) != 1 {
-		t.Errorf("only the last command must warn, once:\n%s", said)
+		mount --bind host whole && ln -s ../whole/app.stardust alone/to-whole && ln -s alone/app.stardust to-alone
+		$stardust mkdir whole/app.stardust /stored && $stardust mkdir alone/to-whole /linked
+		mount --bind host/app.stardust alone/app.stardust && cp host/app.stardust before
+		for file in alone/app.stardust to-alone; do $stardust mkdir $file /refused && exit 1; done
+		cmp before host/app.stardust && $stardust ls alone/app.stardust`)
+	if strings.Count(said, "mount the directory instead") != 2 {
+		t.Errorf("want two refusals:\n%s", said)
 	}
+	wantSaid(t, said, "stored", "linked")
 }
 
 // A full XFS refuses new files in the same way.

@@ -107,11 +107,8 @@ static void temporary(const char *dir) {
 	stardust_db db;
 	snprintf(own, sizeof own, "%s/own", dir);
 	EXPECT(getcwd(before, sizeof before) != NULL && mkdir(own, 0700) == 0 && chdir(own) == 0);
-	db = open_with(":memory:", "");
-	SAYS("level warn", stardust_db_take_log(db));
-	EXPECT(stardust_db_take_log(db) == 0);
-	OK(stardust_db_close(db));
-	EXPECT(unlink(":memory:") == 0 && chdir(before) == 0);
+	FAILS(STARDUST_INVALID_ARGUMENT, stardust_db_open(":memory:", 0, &db));
+	EXPECT(unlink(":memory:") != 0 && chdir(before) == 0);
 
 	db = open_with("", "plugins {objects {}} temporary true");
 	{

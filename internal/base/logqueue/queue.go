@@ -41,12 +41,6 @@ type Queue struct {
 // Logger returns a logger of all levels that adds to the queue.
 func (q *Queue) Logger() *slog.Logger { return slog.New(handler{queue: q}) }
 
-// Owns reports whether a logger adds to a queue, from which nobody may ever take its messages.
-func Owns(logger *slog.Logger) bool {
-	_, isOurs := logger.Handler().(handler)
-	return isOurs
-}
-
 // Take empties the queue. If entries have given way, a warning that counts them comes first.
 func (q *Queue) Take() []Entry {
 	q.mu.Lock()
