@@ -126,7 +126,7 @@ class Merges(Case):
         self.db.branch("/app", "/try", tag="alpha")
         self.db.write_text("/try/key", "new")
         self.db.merge("/try", "/app", skip=["*.env"])
-        log = self.db.log()
+        log = list(self.db.log())
         self.assertEqual(log[0]["merges"], [{"source": "/try", "target": "/app"}])
         self.assertEqual([entry for entry in log if "tags" in entry], [])
 

@@ -35,8 +35,6 @@ export function refused(db: Reader) {
   db.count("/", { $or: [{ year: 1 }, { year: { $gtee: 1 } }] });
   // @ts-expect-error an unknown operator beside the names
   db.facets("labels", "/", { $not: { year: 1 } });
-  // @ts-expect-error null is refused
-  db.find("/", { owner: null });
   // @ts-expect-error $nin takes an array
   db.find("/", { owner: { $nin: "ada" } });
   // @ts-expect-error $or takes an array

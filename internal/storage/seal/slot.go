@@ -13,8 +13,6 @@ import (
 	"unicode/utf8"
 
 	"filippo.io/age"
-
-	"github.com/stardustdb/stardust/internal/base/status"
 )
 
 // SlotSize is the size of a slot in bytes, and MaxSlots how many a file can have.
@@ -125,17 +123,14 @@ func (s *Slot) cost() Cost {
 	}
 }
 
-// CheckNewPassphrase returns StatusInvalidArgument for a passphrase that is empty, or that is text with white space
+// CheckNewPassphrase refuses a passphrase that is empty, or that is text with white space
 // at either end. Editors add such white space unseen, and the words alone would not open the database.
 func CheckNewPassphrase(passphrase string) error {
 	switch {
 	case passphrase == "":
-		return &status.Error{Status: status.InvalidArgument, Message: "the passphrase is empty"}
+		return errors.New("the passphrase is empty")
 	case utf8.ValidString(passphrase) && strings.TrimSpace(passphrase) != passphrase:
-		return &status.Error{
-			Status:  status.InvalidArgument,
-			Message: "the new passphrase begins or ends with white space, so its words alone would not open the database; remove that space or line break",
-		}
+		return errors.New("the new passphrase begins or ends with white space, so its words alone would not open the database; remove that space or line break")
 	}
 	return nil
 }
