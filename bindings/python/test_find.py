@@ -242,7 +242,7 @@ class History(Case):
     def test_a_restore_brings_back_content_and_attributes(self):
         self.spoil()
         self.assertEqual(self.db.restore("/site", "good"), {"created": 1, "changed": 1, "unchanged": 0})
-        self.assertEqual((self.db.listdir("/site"), self.own("/site/index")), (["about", "index", "junk", "moved"], {"owner": "ada"}))
+        self.assertEqual((self.db.listdir("/site"), self.own("/site/index")), (["about", "index", "junk", "moved"], {"approved": True, "owner": "ada"}))
         self.db.restore("/site", "good", exact=True)
         self.assertEqual((self.db.listdir("/site"), self.db.diff("good")), (["about", "index"], []))
 

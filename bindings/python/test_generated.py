@@ -4,6 +4,7 @@ The references below are local, but for "Differences from local files" in bindin
 """
 
 import contextlib
+import glob
 import io
 import itertools
 import os
@@ -250,7 +251,8 @@ def test_a_pattern_removes_what_it_matches(db, tops):
         parts = [*"ab-]![^\\*??", "[a-b]", "[!a]", "[]a]", "[!]]", "[^-]", "[\\]"]
         last = re.sub(r"\*+", "*", "".join(r.choices(parts, k=r.choice([1, 1, 2, 3]))))
         pattern = top + r.choice(["/", "/*/", "/" if "[!" in last else "/**/"]) + last  # fsspec's glob lets [!a] match a slash
-        before, matches = set(fs.find(top)), outcome(fs.expand_path, pattern, True)
+        meant = pattern if re.search("[*?]", last) else pattern[:-len(last)] + glob.escape(last)  # brackets alone make no pattern
+        before, matches = set(fs.find(top)), outcome(fs.expand_path, meant, True)
         outcome(fs.rm, pattern, True)
         assert set(fs.find(top)) == before - set([] if matches is FileNotFoundError else matches), pattern
 
