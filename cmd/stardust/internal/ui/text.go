@@ -95,11 +95,11 @@ func (t *Terminal) Name(s string) string {
 // Command returns a command line of stardust for a message, which can be pasted into a shell. Each argument is one word.
 // The caller redacts the credentials of a URL.
 func Command(arguments ...string) string {
-	line := "stardust"
+	words := []string{"stardust"}
 	for _, argument := range arguments {
-		line += " " + ShellWord(argument)
+		words = append(words, ShellWord(argument))
 	}
-	return line
+	return strings.Join(words, " ")
 }
 
 // ShellWord quotes a word for a shell. A word that [Printable] would change is written with the escapes of $'…',
