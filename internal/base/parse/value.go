@@ -159,7 +159,7 @@ func isoTime(text string, zone *time.Location) (_ time.Time, isISO bool) {
 
 // calendarTime returns the first instant of a date that names its year, with or without a time of day.
 func calendarTime(text string, zone *time.Location) (time.Time, Kind, error) {
-	if !hasYear(text) {
+	if !hasYear(text) || beginsWithOtherWord(text) {
 		return time.Time{}, KindText, ErrTime
 	}
 	lower, inZone := strings.ToLower(tidy(text)), time.Time{}.In(zone)
@@ -173,6 +173,14 @@ func calendarTime(text string, zone *time.Location) (time.Time, Kind, error) {
 	}
 	last, err := readClock(part, inZone)
 	return last.Add(1 - clockPrecision(part)), KindTime, err
+}
+
+// beginsWithOtherWord reports whether a text begins with a letter, but not like a month or a weekday. That spares a query
+// the slow reading of titles. The text has at least three bytes.
+func beginsWithOtherWord(text string) bool {
+	const names = " jan feb mar apr may jun jul aug sep oct nov dec mon tue wed thu fri sat sun"
+	start := strings.ToLower(text[:3])
+	return 'a' <= start[0] && start[0] <= 'z' && !strings.Contains(names, " "+start)
 }
 
 // hasYear reports whether a text has a run of exactly four digits.
