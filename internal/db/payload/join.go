@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"hash"
 
+	"github.com/stardustdb/stardust/internal/base/filesize"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 	"github.com/stardustdb/stardust/internal/storage/chunk"
 	"github.com/stardustdb/stardust/internal/storage/digest"
@@ -17,7 +18,7 @@ import (
 func (s *Store) Join(ctx context.Context, parts []catalog.Payload) (*Draft, error) {
 	var size int64
 	for i := range parts {
-		if err := chunk.CheckFileSize(size, parts[i].Size); err != nil {
+		if err := filesize.Check(size, parts[i].Size); err != nil {
 			return nil, err
 		}
 		size += parts[i].Size

@@ -6,8 +6,8 @@ import (
 	"io"
 	"sync/atomic"
 
+	"github.com/stardustdb/stardust/internal/base/filesize"
 	"github.com/stardustdb/stardust/internal/base/spool"
-	"github.com/stardustdb/stardust/internal/storage/chunk"
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
@@ -123,7 +123,7 @@ func (u *Upload) Write(ctx context.Context, p []byte) (n int, err error) {
 	if len(p) == 0 {
 		return 0, u.err
 	}
-	if err := chunk.CheckFileSize(u.Size(), int64(len(p))); err != nil {
+	if err := filesize.Check(u.Size(), int64(len(p))); err != nil {
 		return 0, err
 	}
 	if u.spool != nil && !u.isDigestFinal {
@@ -148,7 +148,7 @@ func (u *Upload) ReadFrom(ctx context.Context, r io.Reader) (total int64, source
 		n, source, err := u.readOnce(ctx, r)
 		total += int64(n)
 		if err == nil {
-			err = chunk.CheckFileSize(u.Size(), 0)
+			err = filesize.Check(u.Size(), 0)
 		}
 		switch {
 		case err != nil, source == io.EOF: // an io.Reader returns io.EOF unwrapped

@@ -5,8 +5,8 @@ import (
 	"io"
 	"slices"
 
+	"github.com/stardustdb/stardust/internal/base/filesize"
 	"github.com/stardustdb/stardust/internal/base/system"
-	"github.com/stardustdb/stardust/internal/storage/chunk"
 	"github.com/stardustdb/stardust/internal/storage/seal"
 )
 
@@ -112,12 +112,12 @@ func (f *File) readBase(p []byte, offset int64) error {
 	return nil
 }
 
-// WriteAt implements io.WriterAt. After an error nothing counts as written. It has the error of [chunk.CheckFileSize].
+// WriteAt implements io.WriterAt. After an error nothing counts as written. It has the error of [filesize.Check].
 func (f *File) WriteAt(p []byte, offset int64) (int, error) {
 	if len(p) == 0 {
 		return 0, nil
 	}
-	if err := chunk.CheckFileSize(offset, int64(len(p))); err != nil {
+	if err := filesize.Check(offset, int64(len(p))); err != nil {
 		return 0, err
 	}
 	if n, err := f.disk.WriteAt(p, offset); err != nil {
@@ -148,9 +148,9 @@ func (f *File) wrote(s span) {
 	f.spans = slices.Replace(f.spans, first, last, s)
 }
 
-// Truncate cuts the content, or fills it up with zeros. Its only error is that of [chunk.CheckFileSize].
+// Truncate cuts the content, or fills it up with zeros. Its only error is that of [filesize.Check].
 func (f *File) Truncate(size int64) error {
-	if err := chunk.CheckFileSize(size, 0); err != nil {
+	if err := filesize.Check(size, 0); err != nil {
 		return err
 	}
 	if size < f.size {

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/base/filesize"
 	"github.com/stardustdb/stardust/internal/base/system"
-	"github.com/stardustdb/stardust/internal/storage/chunk"
 	"github.com/stardustdb/stardust/internal/storage/digest"
 	"github.com/stardustdb/stardust/internal/transfer"
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
@@ -174,7 +174,7 @@ func (r *fileReader) beginsWith(ctx context.Context, content Content) bool {
 // log does: then it is stored as it was when the read began. A file that keeps changing in other
 // ways is stored as last read, and reported.
 func (im *importer) readFile(ctx context.Context, item *Item, f fs.File, before fs.FileInfo) (Content, error) {
-	if err := chunk.CheckFileSize(before.Size(), 0); err != nil { // the upload would notice only after hours
+	if err := filesize.Check(before.Size(), 0); err != nil { // the upload would notice only after hours
 		return nil, &transfer.SourceError{Err: err}
 	}
 	from := newFileReader(f, &item.stat)
