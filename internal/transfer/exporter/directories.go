@@ -87,7 +87,7 @@ func (ex *exporter) exportDirectory(ctx context.Context, in *openDir, node *Node
 
 // leavesMetadataMismatch reports whether a directory that exists is left with other permissions or another owner.
 func (ex *exporter) leavesMetadataMismatch(info fs.FileInfo, kept *attributes.File) bool {
-	return ex.leavesOwnerMismatch(info, kept) || !ex.replaceMetadata && ex.modeDiffers(info, kept) && !wasLeftWritable(info, kept)
+	return ex.leavesOwnerMismatch(info, kept) || !ex.replaceMetadata && ex.modeDiffers(info, info.Mode(), kept) && !wasLeftWritable(info, kept)
 }
 
 // mayReplaceWithDirectory reports whether a directory may take the place of a local entry of another kind.
@@ -172,7 +172,7 @@ func (ex *exporter) adoptExistingDirectory(in *os.Root, path string, info fs.Fil
 	}
 	has, stored := info.Mode().Perm(), kept.FileMode().Perm()
 	switch {
-	case ex.replaceMetadata && ex.modeDiffers(info, kept):
+	case ex.replaceMetadata && ex.modeDiffers(info, info.Mode(), kept):
 		// finishDirectory reports a failure.
 		_ = in.Chmod(transfer.BaseOf(path), d.mode|ownerAll)
 		d.chmod, d.mode = true, stored

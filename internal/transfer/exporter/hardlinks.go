@@ -196,10 +196,8 @@ func (ex *exporter) hardLinkTarget(top *os.Root, group *hardLinkGroup) (fs.FileI
 	switch {
 	case unwritten && !regular:
 		return nil, stored, nil
-	case unwritten && kept.RunsAsOwner() && kept.Owner != nil:
-		return nil, perm & stored, nil
 	case unwritten:
-		return nil, perm, nil
+		return nil, localfs.ReplacingMode(perm, kept), nil
 	case !regular:
 		return nil, 0, fmt.Errorf("that is a %s", localfs.KindOf(info.Mode()))
 	}

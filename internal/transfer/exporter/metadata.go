@@ -14,11 +14,11 @@ import (
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
 
-// modeDiffers reports whether a local file's permissions are not the stored ones. Special bits
+// modeDiffers reports whether mode, for a local file, is not the stored one. Special bits
 // that the export does not restore are not compared.
-func (ex *exporter) modeDiffers(info fs.FileInfo, kept *attributes.File) bool {
+func (ex *exporter) modeDiffers(info fs.FileInfo, mode fs.FileMode, kept *attributes.File) bool {
 	if system.Windows { // Windows only knows whether a file is read-only
-		return kept.HasMode && system.IsRegular(info) && (info.Mode()^kept.FileMode())&0o200 != 0
+		return kept.HasMode && system.IsRegular(info) && (mode^kept.FileMode())&0o200 != 0
 	}
 	compared := fs.ModePerm
 	if info.IsDir() {
@@ -27,12 +27,12 @@ func (ex *exporter) modeDiffers(info fs.FileInfo, kept *attributes.File) bool {
 	if ex.preserve.Privileges && kept.Owner != nil {
 		compared |= fs.ModeSetuid | fs.ModeSetgid | fs.ModeSticky
 	}
-	return kept.HasMode && info.Mode().Type() != fs.ModeSymlink && (info.Mode()^kept.FileMode())&compared != 0
+	return kept.HasMode && info.Mode().Type() != fs.ModeSymlink && (mode^kept.FileMode())&compared != 0
 }
 
 // metadataDiffers reports whether a local file's permissions, owner or time are not the stored ones.
 func (ex *exporter) metadataDiffers(info fs.FileInfo, kept *attributes.File) bool {
-	differs := ex.modeDiffers(info, kept) || ex.leavesOwnerMismatch(info, kept) || !kept.MTime.IsZero() && !kept.MTime.Truncate(system.TimeStep).Equal(info.ModTime())
+	differs := ex.modeDiffers(info, info.Mode(), kept) || ex.leavesOwnerMismatch(info, kept) || !kept.MTime.IsZero() && !kept.MTime.Truncate(system.TimeStep).Equal(info.ModTime())
 	return differs && !ex.protected.has(info) && !ex.from.Owns(info)
 }
 
@@ -70,7 +70,7 @@ func (ex *exporter) updateExistingMetadata(root *os.Root, node *Node, outcome tr
 		return transfer.Failed, err
 	}
 	defer func() { _ = file.Close() }() // nothing was written through it
-	if more || ex.modeDiffers(info, kept) {
+	if more || ex.modeDiffers(info, info.Mode(), kept) {
 		err = errors.Join(node.access.removeUnwantedXattrs(file), ex.Restore(file, true, kept.FileMode().Perm(), kept))
 	}
 	return transfer.Updated, localfs.LostAttributes(errors.Join(err, localfs.SetTime(root, node.Name, kept.MTime)))
@@ -108,8 +108,10 @@ func (ex *exporter) updateOwnerAndXattrs(root *os.Root, name string, info fs.Fil
 		_, stored := kept.Xattrs[localname.Escape(name)]
 		return stored
 	})
+	wanted := maps.Clone(kept.Xattrs)
+	maps.DeleteFunc(wanted, func(name string, _ []byte) bool { return localfs.IsStorageHint(name) && has[name] == nil })
 	switch {
-	case owned && maps.EqualFunc(has, kept.Xattrs, bytes.Equal):
+	case owned && maps.EqualFunc(has, wanted, bytes.Equal):
 		return transfer.Unchanged, nil
 	case localfs.HasOtherNames(info):
 		return transfer.Failed, errHardLinked

@@ -60,7 +60,7 @@ func (ex *exporter) writeFile(ctx context.Context, f *exportFile) (transfer.Outc
 			}
 		}
 		outcome = transfer.Updated
-		if !ex.replaceMetadata && system.IsRegular(info) && ex.modeDiffers(info, &node.Attributes) {
+		if !ex.replaceMetadata && system.IsRegular(info) && ex.modeDiffers(info, localfs.ReplacingMode(info.Mode(), &node.Attributes), &node.Attributes) {
 			ex.countMetadataMismatch()
 		}
 	}

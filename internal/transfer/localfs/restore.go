@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/stardustdb/stardust/internal/base/attributes"
@@ -99,6 +101,14 @@ func SetTime(root *os.Root, name string, when time.Time) error {
 // WithoutACL returns permissions that are safe while a file lacks its stored access list.
 func WithoutACL(mode fs.FileMode, kept *attributes.File) fs.FileMode {
 	return attributes.FileMode(attributes.ModeWithoutACL(attributes.ModeBits(mode), kept.Xattrs[attributes.XattrACL]))
+}
+
+// IsStorageHint reports whether an extended attribute only tells one kind of file system how to store a file, as
+// btrfs.compression does. A file is whole without it.
+func IsStorageHint(name string) bool {
+	return slices.ContainsFunc([]string{"btrfs.", "bcachefs.", "bcachefs_effective.", "lustre."}, func(prefix string) bool {
+		return strings.HasPrefix(name, prefix)
+	})
 }
 
 // MaxXattrs bounds the extended attributes that are kept of a file, names and

@@ -13,7 +13,7 @@ import (
 
 // Save writes a file under a temporary name and renames it over any existing file, so
 // it appears complete or not at all. Old describes the existing file, or is nil. The
-// new file inherits the old one's permissions, or gets those in kept if there was none.
+// new file gets the permissions in kept, but none that the old one lacked.
 // It is never readable by anyone who could not read the old one, unless kept says so:
 // everything in kept is applied, and the caller removes what was not requested.
 // A file that had holes gets them where there are only zeros. A *LostAttributesError
@@ -50,6 +50,7 @@ func (r *Restorer) Save(root *os.Root, name string, old fs.FileInfo, kept *attri
 	}
 	if err == nil && old != nil {
 		mode, err = newfile.TakeOver(file, root, name, old)
+		mode = ReplacingMode(mode, kept)
 	}
 	if err == nil {
 		lost = r.Restore(file, old != nil || kept.HasMode, mode, kept)
@@ -83,6 +84,14 @@ func NewMode(kept *attributes.File) fs.FileMode {
 		return kept.FileMode().Perm()
 	}
 	return 0o666
+}
+
+// ReplacingMode returns the permissions of a file that replaces one with the permissions old.
+func ReplacingMode(old fs.FileMode, kept *attributes.File) fs.FileMode {
+	if kept.HasMode {
+		return old.Perm() & kept.FileMode()
+	}
+	return old.Perm()
 }
 
 // createTemporary makes a file of a new name in a directory and locks it.

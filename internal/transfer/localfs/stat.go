@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math/bits"
 	"os"
 	"syscall"
 	"time"
@@ -38,7 +39,7 @@ const Granularity = 2 * time.Second
 // Entry returns the index entry for a file examined at time now.
 func (s *Stat) Entry(name string, now time.Time) fileindex.Entry {
 	e := fileindex.Entry{
-		Name: name, Size: s.Size, MTime: s.MTime.UnixNano(), CTime: s.CTime, Inode: s.Inode, Mode: attributes.ModeBits(s.Mode),
+		Name: name, Size: s.Size, MTime: s.MTime.UnixNano(), CTime: s.CTime, Inode: s.indexedInode(), Mode: attributes.ModeBits(s.Mode),
 		Racy: now.Sub(time.Unix(0, s.CTime)) < Granularity,
 	}
 	switch s.Mode.Type() {
@@ -50,6 +51,15 @@ func (s *Stat) Entry(name string, now time.Time) fileindex.Entry {
 	return e
 }
 
+// indexedInode returns the number that an index has for the file. For a file with several names it depends on the device too,
+// whose number may change at each mount. Otherwise a new name would get another [Stat.InodeText] than the unchanged ones have.
+func (s *Stat) indexedInode() uint64 {
+	if s.Linked() {
+		return s.Inode ^ bits.Reverse64(s.Device)
+	}
+	return s.Inode
+}
+
 // hasReliableCTime reports whether an equal change time means an unchanged file. A change time in
 // whole seconds was probably set by a program that builds images.
 func (s *Stat) hasReliableCTime() bool {
@@ -59,7 +69,7 @@ func (s *Stat) hasReliableCTime() bool {
 // Unchanged reports whether a file is as an index says, so that it need not be
 // read.
 func (s *Stat) Unchanged(e *fileindex.Entry) bool {
-	if !s.hasReliableCTime() || e.Racy || e.Size != s.Size || e.CTime != s.CTime || e.Inode != s.Inode || e.MTime != s.MTime.UnixNano() {
+	if !s.hasReliableCTime() || e.Racy || e.Size != s.Size || e.CTime != s.CTime || e.Inode != s.indexedInode() || e.MTime != s.MTime.UnixNano() {
 		return false
 	}
 	if e.Mode != attributes.ModeBits(s.Mode) {

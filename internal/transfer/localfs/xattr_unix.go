@@ -115,6 +115,10 @@ func setLinkXattrs(root *os.Root, link string, xattrs map[string][]byte) error {
 func setEachXattr(xattrs map[string][]byte, set func(name string, value []byte) error) error {
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(xattrs)) {
+		if IsStorageHint(name) {
+			_ = set(name, xattrs[name]) // any other kind of file system refuses it
+			continue
+		}
 		if strings.ContainsRune(name, 0) {
 			errs = append(errs, fmt.Errorf("its extended attribute %q: invalid name", name))
 			continue
