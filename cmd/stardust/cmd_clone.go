@@ -66,6 +66,9 @@ is then 1. FILE is then a new database, which cannot push to that bucket or pull
 				return err
 			}
 			err = open.OnFullDisk(args[1], runClone(ctx, e, from, args[1], asJSON, &options))
+			if err == nil {
+				e.Remember(args[1])
+			}
 			return ui.Stopped(ctx, err, "run the same command again to continue")
 		},
 		ValidArgsFunction: complete(e, completeLocal, completeFile),

@@ -39,6 +39,7 @@ without a key.`,
 				return ui.About(ui.Quote(args[0]), fs.ErrExist)
 			}
 			e.Compression = stardust.Compression(compression)
+			e.Remember(args[0]) // the user means this directory
 			return e.Write(cmd.Context(), args[0], true, func(*open.Session) error { return nil })
 		},
 		ValidArgsFunction: complete(e, completeNothing),

@@ -25,6 +25,8 @@ type Opener struct {
 	Upstream string
 	Keys     KeySources
 	NoCreate bool // a missing database is an error
+	// KnownDir has the records of [Opener.Remember]. Empty means that none are kept.
+	KnownDir string
 	// Bandwidth limits each store that is opened.
 	Bandwidth objectstore.Bandwidth
 	// Outage is nil unless the command waits for a bucket that does not answer.
