@@ -117,7 +117,7 @@ func TestAnImportIntoADirectoryThatGoesAway(t *testing.T) {
 	}
 	done := make(chan outcome)
 	go func() {
-		report, err := db.Tree().Import(t.Context(), g, target.Entity, nil)
+		report, err := toItsEnd(db.Tree().Import(t.Context(), g, target.Entity, nil))
 		done <- outcome{report, err}
 	}()
 	<-g.listing

@@ -89,7 +89,7 @@ func TestDeprecatedTransfersTakeTheirOptionsAndSkipLinks(t *testing.T) {
 	}
 	for _, want := range []string{"local", "stored"} {
 		options.Replace = want == "stored"
-		if _, err := old.Export(t.Context(), 0, to, options); err != nil {
+		if _, err := toItsEnd(old.Export(t.Context(), 0, to, options)); err != nil {
 			t.Fatal(err)
 		}
 		if got, err := os.ReadFile(filepath.Join(to, "a")); string(got) != want {

@@ -111,7 +111,7 @@ func TestImportReportsWhatItCannotTakeAndGoesOn(t *testing.T) {
 	}
 	db := open(t)
 	// A file system that cannot read links.
-	report, err := db.Tree().Import(context.Background(), struct{ fs.FS }{os.DirFS(dir)}, 0, nil)
+	report, err := toItsEnd(db.Tree().Import(context.Background(), struct{ fs.FS }{os.DirFS(dir)}, 0, nil))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -157,7 +157,7 @@ func TestExportWritesTheTreeAndResumes(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "d/a"), []byte("mine"), 0o666); err != nil {
 		t.Fatal(err)
 	}
-	again, err := db.Tree().Export(context.Background(), 0, dir, nil)
+	again, err := toItsEnd(db.Tree().Export(context.Background(), 0, dir, nil))
 	if err != nil || again.Unchanged != 3 || again.Failed != 1 {
 		t.Errorf("a changed file was overwritten, or others not left alone: %+v, %v", again, err)
 	}
@@ -196,10 +196,10 @@ func TestExportNeverLeavesItsDirectory(t *testing.T) {
 			t.Error("a file was written through a symbolic link")
 		}
 	}
-	report, err := db.Tree().Export(context.Background(), 0, dir, nil)
+	report, err := toItsEnd(db.Tree().Export(context.Background(), 0, dir, nil))
 	safe(report, err, 3, 0, 0)
 	// The link to a file is replaced, that to a directory only with Delete; their targets remain.
-	report, err = db.Tree().Export(context.Background(), 0, dir, &stardust.ExportOptions{Replace: true})
+	report, err = toItsEnd(db.Tree().Export(context.Background(), 0, dir, &stardust.ExportOptions{Replace: true}))
 	safe(report, err, 2, 0, 1)
 	report, err = db.Tree().Export(context.Background(), 0, dir, &stardust.ExportOptions{Delete: true})
 	safe(report, err, 0, 1, 0)
@@ -287,11 +287,11 @@ func TestFilesOfACloudAreReadOrCountedAsFailed(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer db.Close()
-	report, err := tree.Import(t.Context(), offline{fstest.MapFS{
+	report, err := toItsEnd(tree.Import(t.Context(), offline{fstest.MapFS{
 		"cloud":         {Mode: fs.ModeDir | fs.ModeIrregular | 0o755},
 		"cloud/letter":  {Mode: fs.ModeIrregular | 0o644, Data: []byte("text")},
 		"cloud/offline": {Mode: fs.ModeIrregular | 0o644, Data: []byte("far away")},
-	}}, 0, nil)
+	}}, 0, nil))
 	if err != nil || report.Failed != 1 || report.Skipped != 0 {
 		t.Errorf("%+v, %v", report, err)
 	}
@@ -361,7 +361,7 @@ func TestExportReportsNamesThatTheTargetRefuses(t *testing.T) {
 	create(t, db, fmt.Sprintf(`[{name %[1]s digest {#sha256 "%[2]v"}} {name %[1]sd} {name f under 2 digest {#sha256 "%[2]v"}}
 		{name good digest {#sha256 "%[2]v"}} {name "back\\slash" digest {#sha256 "%[2]v"}}]`, long, digest))
 	dir := t.TempDir()
-	report, err := db.Tree().Export(t.Context(), 0, dir, nil)
+	report, err := toItsEnd(db.Tree().Export(t.Context(), 0, dir, nil))
 	refused := int64(3)
 	if system.Windows { // and the name with a backslash
 		refused++

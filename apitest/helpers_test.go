@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -166,3 +167,15 @@ func removeDeep(t testing.TB, dir string) {
 }
 
 func digestOf(data []byte) stardust.Digest { return sha256.Sum256(data) }
+
+// toItsEnd takes the result of an import or export that may have failed entries. Its error is nil if the call has
+// returned CodeIncomplete for those, or no error without any.
+func toItsEnd(report *stardust.TransferReport, err error) (*stardust.TransferReport, error) {
+	switch {
+	case report.Failed > 0 && err == nil:
+		return report, errors.New("entries have failed without an error")
+	case report.Failed > 0 && status.HasCode(err, stardust.CodeIncomplete):
+		return report, nil
+	}
+	return report, err
+}

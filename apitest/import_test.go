@@ -131,7 +131,7 @@ func (x *indexed) run(t *testing.T, db *stardust.DB, o stardust.ImportOptions) (
 	if !ok {
 		t.Skip("os.DirFS reads no links")
 	}
-	report, err := db.Tree().Import(t.Context(), opening{from, &x.opened}, 0, &o)
+	report, err := toItsEnd(db.Tree().Import(t.Context(), opening{from, &x.opened}, 0, &o))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -361,7 +361,7 @@ func TestWhatCannotBeReadIsNotTakenForGone(t *testing.T) {
 		t.Fatal(err)
 	}
 	from := refusing{os.DirFS(x.dir).(fs.ReadLinkFS), []string{"a", "d"}}
-	report, err := db.Tree().Import(t.Context(), from, 0, &stardust.ImportOptions{Delete: true, IndexDir: x.index, Source: x.dir})
+	report, err := toItsEnd(db.Tree().Import(t.Context(), from, 0, &stardust.ImportOptions{Delete: true, IndexDir: x.index, Source: x.dir}))
 	if err != nil || report.Failed != 2 || report.Removed != 1 {
 		t.Errorf("%+v, %v", report, err)
 	}
@@ -550,7 +550,7 @@ func TestOnlySomePathsAreImported(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		report, err := db.Tree().Import(t.Context(), os.DirFS(dir), 0, &stardust.ImportOptions{Delete: true, Only: step.only})
+		report, err := toItsEnd(db.Tree().Import(t.Context(), os.DirFS(dir), 0, &stardust.ImportOptions{Delete: true, Only: step.only}))
 		if err != nil || report.Failed != 0 && step.what != "what is beneath a file" {
 			t.Fatalf("%s: %+v, %v", step.what, report, err)
 		}
@@ -667,7 +667,7 @@ func TestATreeMirrorsADirectory(t *testing.T) {
 			if random.IntN(4) == 0 {
 				randomTreeEdit(t, random, db)
 			}
-			o := stardust.ImportOptions{Delete: true, ReadAll: random.IntN(8) == 0}
+			o := stardust.ImportOptions{Delete: true, ReadAll: random.IntN(8) == 0, Guards: stardust.Guards{AllowEmpty: true}}
 			if random.IntN(6) == 0 {
 				o.Delete = false
 				x.run(t, db, o)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/plant"
 )
@@ -54,7 +55,7 @@ func TestTheSeriesCatchPlantedBugs(t *testing.T) {
 				}`,
 		},
 		"a series ends at one run": {
-			File: "../internal/db/engine/retention.go", Right: "info.PutBefore = putBefore", Wrong: "",
+			File: "../internal/db/engine/retention.go", Right: "info.RanBefore = ranBefore", Wrong: "",
 		},
 		"puts of different hosts make no series": {
 			File: "../internal/db/retain/series.go", Right: "			if j.puts() {", Wrong: "			if false {",
@@ -202,7 +203,7 @@ func (j *jobs) disturb(random *rand.Rand) {
 	case 6:
 		pattern := oneOf(random, "secret", "/former")
 		j.addTrace("purge", pattern)
-		j.try(j.db.Purge(j.Context(), []string{pattern}, nil))
+		j.try(kit.Purged(j.db.Purge(j.Context(), []string{pattern}, nil)))
 	default:
 		j.addTrace("forget")
 		j.must(j.db.Forget(j.Context(), &j.rules))

@@ -40,7 +40,7 @@ func localFile(t *testing.T, path, content string, mode fs.FileMode) {
 
 func replaceAll(t *testing.T, db *stardust.DB, out string) *stardust.TransferReport {
 	t.Helper()
-	report, err := db.Tree().Export(t.Context(), 0, out, &stardust.ExportOptions{Replace: true, Preserve: stardust.PreserveAll()})
+	report, err := toItsEnd(db.Tree().Export(t.Context(), 0, out, &stardust.ExportOptions{Replace: true, Preserve: stardust.PreserveAll()}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -462,7 +462,7 @@ func TestNothingOfAStrangersIsAppliedUnasked(t *testing.T) {
 		{"privileges without their owner", stardust.Preserve{Privileges: true}, false, false, fs.ModeSticky, "setuid"},
 	} {
 		out := filepath.Join(t.TempDir(), "out")
-		report, err := db.Tree().Export(t.Context(), 0, out, &stardust.ExportOptions{Preserve: c.preserve})
+		report, err := toItsEnd(db.Tree().Export(t.Context(), 0, out, &stardust.ExportOptions{Preserve: c.preserve}))
 		if err != nil || report.Created != 3 || (report.Failed > 0) != (c.problem != "") {
 			t.Fatalf("%s: %+v, %v", c.what, report, err)
 		}
@@ -510,7 +510,7 @@ func TestWhatCannotBeRestoredIsReported(t *testing.T) {
 		}
 	}
 	out := t.TempDir()
-	report, err := db.Tree().Export(t.Context(), 0, out, &stardust.ExportOptions{Preserve: stardust.PreserveAll()})
+	report, err := toItsEnd(db.Tree().Export(t.Context(), 0, out, &stardust.ExportOptions{Preserve: stardust.PreserveAll()}))
 	if err != nil || report.Created != 2 || report.Failed != 2 || report.Bytes != 2 {
 		t.Fatalf("%+v, %v", report, err)
 	}
@@ -536,7 +536,7 @@ func TestLinksAreMadeOnlyToTheRightContent(t *testing.T) {
 	out := t.TempDir()
 	writeFiles(t, out, map[string]string{"a": "mine"})
 	options := &stardust.ExportOptions{Preserve: stardust.Preserve{HardLinks: true}}
-	report, err := db.Tree().Export(t.Context(), 0, out, options)
+	report, err := toItsEnd(db.Tree().Export(t.Context(), 0, out, options))
 	if err != nil || report.Failed != 1 || report.Created != 2 {
 		t.Fatalf("%+v, %v", report, err)
 	}
@@ -623,7 +623,7 @@ func TestAnArchiveOfTooMuchIsReported(t *testing.T) {
 		t.Fatal(err)
 	}
 	db := open(t)
-	report, err := db.Tree().ImportTar(t.Context(), &archive, 0, nil)
+	report, err := toItsEnd(db.Tree().ImportTar(t.Context(), &archive, 0, nil))
 	if err != nil || report.Created != 1 || report.Failed != 1 {
 		t.Errorf("%+v, %v", report, err)
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/internal/base/fileurl"
+	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 )
@@ -94,7 +95,7 @@ func TestFailuresComeBeforeSkips(t *testing.T) {
 	writeFiles(t, dir, map[string]string{"zz\xff": "x"})
 	db := open(t)
 	// Through io/fs, a name that is not UTF-8 cannot be opened.
-	report, err := db.Tree().Import(t.Context(), struct{ fs.FS }{os.DirFS(dir)}, 0, nil)
+	report, err := toItsEnd(db.Tree().Import(t.Context(), struct{ fs.FS }{os.DirFS(dir)}, 0, nil))
 	if err != nil || report.Skipped != 1200 || report.Failed != 1 || len(report.Problems) != 1001 {
 		t.Fatalf("%d skipped, %d failed, %d listed, %v", report.Skipped, report.Failed, len(report.Problems), err)
 	}
@@ -163,7 +164,7 @@ func TestAFileThatChangesWhileItIsReadIsReadAgain(t *testing.T) {
 		dir := t.TempDir()
 		writeFiles(t, dir, map[string]string{"log": "line\n"})
 		db := open(t)
-		report, err := db.Tree().Import(t.Context(), growing{dir, &test.times, test.log}, 0, nil)
+		report, err := toItsEnd(db.Tree().Import(t.Context(), growing{dir, &test.times, test.log}, 0, nil))
 		if err != nil || report.Created != 1 || report.Failed != test.failed {
 			t.Errorf("%+v, %v", report, err)
 		}
@@ -256,7 +257,7 @@ func TestPermissionsAndTimesComeBack(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	report, err := db.Tree().Import(t.Context(), os.DirFS(to), 0, nil)
+	report, err := db.Tree().Import(t.Context(), os.DirFS(to), 0, &stardust.ImportOptions{Source: dir})
 	after, failed := db.Snapshot()
 	if err != nil || failed != nil || report.Unchanged != 2 || after.Revision() != before.Revision() {
 		t.Errorf("%+v, revision %d after %d, %v", report, after.Revision(), before.Revision(), err)
@@ -298,7 +299,7 @@ func TestADryRunOfSeveralCommitsPredictsTheImport(t *testing.T) {
 func TestAnExcludedDirectoryDoesNotHideTheFileThatItReplaced(t *testing.T) {
 	dir, tree := t.TempDir(), open(t).Tree()
 	build := filepath.Join(dir, "build")
-	options := &stardust.ImportOptions{Delete: true, Exclude: []string{"build/"}, IndexDir: t.TempDir(), Source: dir}
+	options := &stardust.ImportOptions{Delete: true, Exclude: []string{"build/"}, IndexDir: t.TempDir(), Source: dir, Guards: stardust.Guards{AllowEmpty: true}}
 	for _, change := range []func() error{
 		func() error { return os.WriteFile(build, nil, 0o600) },
 		func() error { return errors.Join(os.Remove(build), os.Mkdir(build, 0o700)) },
@@ -347,8 +348,8 @@ func TestADryRunForeseesThatExcludedFilesBlockAFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, dry := range []bool{true, false} {
-		report, err := tree.Import(t.Context(), fstest.MapFS{"build": {Data: []byte("script")}}, 0,
-			&stardust.ImportOptions{Delete: true, Exclude: []string{"*.o"}, DryRun: dry})
+		report, err := toItsEnd(tree.Import(t.Context(), fstest.MapFS{"build": {Data: []byte("script")}}, 0,
+			&stardust.ImportOptions{Delete: true, Exclude: []string{"*.o"}, DryRun: dry}))
 		if err != nil || report.Created != 0 || report.Removed != 1 || report.Failed != 1 || !strings.Contains(report.Problems[0].Err.Error(), "excluded") {
 			t.Errorf("dry run %v: %+v, %v", dry, report, err)
 		}
@@ -409,7 +410,7 @@ func exportUnfinished(g guarded, guards stardust.Guards) (*stardust.TransferRepo
 	return exportOver(g, guards)
 }
 
-func TestAGuardWarnsUnlessItIsToldToRefuse(t *testing.T) {
+func TestAGuardRefusesByDefault(t *testing.T) {
 	other := fstest.MapFS{"other": {Data: []byte("y")}}
 	for name, c := range map[string]struct {
 		code string
@@ -426,37 +427,14 @@ func TestAGuardWarnsUnlessItIsToldToRefuse(t *testing.T) {
 			return ok && e.Code == c.code
 		}
 		report, kept, err := c.run(newGuarded(t), stardust.Guards{})
-		if err != nil || kept || len(report.Warnings) != 1 || !objects(report.Warnings[0]) {
-			t.Errorf("%s: error %v, kept %v, warnings %v; want a removal with the warning %s", name, err, kept, report.Warnings, c.code)
+		if c.code == stardust.CodeSharedDirectory {
+			if err != nil || kept || len(report.Warnings) != 1 || !objects(report.Warnings[0]) {
+				t.Errorf("%s: error %v, kept %v, warnings %v; want a removal with the warning %s", name, err, kept, report.Warnings, c.code)
+			}
+			_, kept, err = c.run(newGuarded(t), stardust.Guards{Strict: true})
 		}
-		_, kept, err = c.run(newGuarded(t), stardust.Guards{Refuse: stardust.AllGuards()})
 		if !objects(err) || !kept {
 			t.Errorf("%s: error %v, kept %v; want the refusal %s", name, err, kept, c.code)
-		}
-	}
-}
-
-func TestOtherSourceRefusesOnlyAProgramThatNamesIt(t *testing.T) {
-	named := []string{stardust.CodeOtherSource}
-	for _, c := range []struct {
-		first, second string
-		refuse        []string
-		isRefused     bool
-	}{
-		{"documents", "pictures", stardust.AllGuards(), false},
-		{"documents", "pictures", named, true},
-		{"dump-9", "dump-10", named, false},
-	} {
-		g := newGuarded(t)
-		var err error
-		for _, name := range []string{c.first, c.second} {
-			local := filepath.Join(g.local, name)
-			g.check(errors.Join(err, os.CopyFS(local, fstest.MapFS{name: {}})))
-			options := &stardust.ImportOptions{Delete: true, Guards: stardust.Guards{Refuse: c.refuse, Warning: func(error) {}}}
-			_, err = g.db.Tree().ImportSources(g.Context(), []stardust.ImportSource{{Local: local, Path: "/"}}, options)
-		}
-		if (err != nil) != c.isRefused {
-			t.Errorf("%s after %s, refusing %v: %v", c.second, c.first, c.refuse, err)
 		}
 	}
 }
@@ -464,9 +442,9 @@ func TestOtherSourceRefusesOnlyAProgramThatNamesIt(t *testing.T) {
 func TestAnExportRemovesNothingFromItsOwnBucket(t *testing.T) {
 	g := newGuarded(t)
 	g.check(bucketdb.RecordPush(g.db, fileurl.Of(g.local, "").String()))
-	report, kept, err := exportOver(g, stardust.Guards{AllowEmpty: true})
-	if err != nil || !kept || len(report.Warnings) != 1 {
-		t.Errorf("error %v, kept %v, warnings %v; want only a warning", err, kept, report.Warnings)
+	_, kept, err := exportOver(g, stardust.Guards{AllowEmpty: true})
+	if !status.HasCode(err, stardust.CodeOwnDirectory) || !kept {
+		t.Errorf("error %v, kept %v; want a refusal", err, kept)
 	}
 }
 
@@ -476,7 +454,7 @@ func TestAProgramImportsSeveralSourcesOfWhichOneIsMissing(t *testing.T) {
 	g.check(err)
 	report, err := g.db.Tree().ImportSources(t.Context(), sources, nil)
 	withoutDrive := filepath.ToSlash(g.local[len(filepath.VolumeName(g.local)):])
-	if err != nil || report.Created != 1 || report.Failed != 1 || !slices.Equal(report.Destinations, []string{"/host" + withoutDrive}) {
+	if !status.HasCode(err, stardust.CodeIncomplete) || !errors.Is(err, fs.ErrNotExist) || report.Created != 1 || report.Failed != 1 || !slices.Equal(report.Destinations, []string{"/host" + withoutDrive}) {
 		t.Errorf("%+v, %v; want one file beneath /host, and one failure", report, err)
 	}
 }
@@ -610,7 +588,7 @@ func TestNoArchiveDamagesTheTreeOrReadsOutsideItsDirectory(t *testing.T) {
 		}
 		into, _, err := tree.MakeDirectories(strconv.Itoa(i / 2)) // the second finds what the first left
 		if err == nil {
-			_, err = tree.ImportTar(t.Context(), archiveOf(t, entries...), into.Entity, &stardust.ImportOptions{Preserve: stardust.Preserve{HardLinks: true}})
+			_, err = toItsEnd(tree.ImportTar(t.Context(), archiveOf(t, entries...), into.Entity, &stardust.ImportOptions{Preserve: stardust.Preserve{HardLinks: true}}))
 		}
 		if err != nil {
 			t.Fatalf("archive %d: %v", i, err)
@@ -664,7 +642,7 @@ func TestEveryKindOfEntryIsTakenAsGNUTarTakesIt(t *testing.T) {
 		"a label":                      {[]tar.Header{{Name: "Monday", Typeflag: 'V'}}, 0, 0},
 		"the rest of a split file":     {[]tar.Header{{Name: "a", Typeflag: 'M'}}, 0, 1},
 	} {
-		report, err := open(t).Tree().ImportTar(t.Context(), archiveOf(t, test.entries...), 0, nil)
+		report, err := toItsEnd(open(t).Tree().ImportTar(t.Context(), archiveOf(t, test.entries...), 0, nil))
 		if err != nil || report.Created != test.created || report.Failed != test.failed || report.Skipped != 0 {
 			t.Errorf("%s: %+v, %v", name, report, err)
 		}

@@ -92,7 +92,7 @@ func bugsOfReplay() []bug {
 		{"a replay brings back what was purged", ofHosts, in + "purge.go", "c.leftOut = ReasonPurged", `c.leftOut = ""`},
 		{"a replay drops the file's own purge", ofHosts, in + "replay.go", "r.repeatPurges, ", ""},
 		{"a replay removes what the other side rewrote", ofHosts, in + "step.go", " && c.now.Digest == c.before.Digest", ""},
-		{"a replay counts the nights of all hosts together", ofHosts, in + "replay.go", "Destinations: names.Destinations, ", ""},
+		{"a replay counts the nights of all hosts together", ofHosts, in + "replay.go", "Destinations: info.Destinations, ", ""},
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/collect"
+	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/internal/storage/chunk"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
@@ -217,7 +218,7 @@ func TestFilesThatFailGiveUpTheirRoomInThePlan(t *testing.T) {
 	must(t, os.WriteFile(filepath.Join(out, "blocked"), nil, 0o600))
 	tree := lazyReader(t, cloneKeeping(t, store, KeepRead), store)
 	report, err := tree.Export(t.Context(), 0, out, nil)
-	if err != nil || report.Created != 1 {
+	if !status.HasCode(err, stardust.CodeIncomplete) || report.Created != 1 {
 		t.Fatalf("%d files were written, want the last alone: %v", report.Created, err)
 	}
 	mustRestore(t, tree, out, &stardust.ExportOptions{Delete: true}, files)

@@ -166,7 +166,7 @@ func (w *hosts) step(h *host) {
 			return
 		}
 		w.recordStep(h, "purges", secret)
-		_, err := h.db.Purge(ctx, []string{"/" + secret}, nil)
+		_, err := kit.Purged(h.db.Purge(ctx, []string{"/" + secret}, nil))
 		w.must(err)
 		h.purged[secret] = true
 	default:

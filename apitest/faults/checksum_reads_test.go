@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
@@ -61,7 +62,7 @@ func TestWhatCopiesContentIsNotFooledByAReadByChecksum(t *testing.T) {
 		wantDamage(t, errorOf(file.ReadAt(part, 0)), errorOf(peeked.ReadAt(part, 0)), errorOf(load(db, digestOf(data))),
 			errorOf(tree.PutJoined("g", []stardust.Digest{digestOf(data)}, nil)), db.Backup(t.Context(), need.FastDir(t)+"/backup", nil))
 		exported, err := tree.Export(t.Context(), 0, need.FastDir(t), nil)
-		if err != nil || exported.Failed != 1 || checkClean(db) == nil {
+		if !status.HasCode(err, stardust.CodeIncomplete) || exported.Failed != 1 || checkClean(db) == nil {
 			t.Errorf("the export or the check passes: %+v, %v", exported, err)
 		}
 	}

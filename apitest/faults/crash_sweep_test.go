@@ -28,6 +28,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 	"github.com/stardustdb/stardust/internal/storage/container"
 	"github.com/stardustdb/stardust/internal/testing/access"
@@ -707,7 +708,7 @@ func (w *worker) obey(ctx context.Context, line string) (answer string, err erro
 	case "compact":
 		_, err = w.db.Compact(ctx, nil)
 	case "erase":
-		_, err = w.db.Erase(ctx, "/secret", nil)
+		_, err = kit.Purged(w.db.Erase(ctx, "/secret", nil))
 	case "heal":
 		_, err = w.db.Heal(ctx, &stardust.HealOptions{Directory: filepath.Dir(w.path)})
 	case "index": // the first array starts the build
@@ -735,7 +736,7 @@ func (w *worker) write(name string) error {
 	case "exclusive":
 		transact = tree.Exclusively
 	case "retrying":
-		transact = tree.Atomically
+		transact = inside.Of(tree).RetryBatch
 	}
 	tries := 0
 	_, err := transact(func(b *stardust.Batch) error {

@@ -9,6 +9,7 @@ import (
 	"testing/fstest"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/internal/storage/chunk"
 	"github.com/stardustdb/stardust/internal/testing/access"
 	"github.com/stardustdb/stardust/internal/testing/need"
@@ -116,7 +117,7 @@ func TestAnImportFromAFileSystemThatListsNamesTwice(t *testing.T) {
 	defer db.Close()
 	from := stutter{fstest.MapFS{"a": {Data: []byte("a")}, "b": {Data: []byte("b")}, "d": {Mode: fs.ModeDir}}}
 	report, err := db.Tree().Import(t.Context(), from, 0, nil)
-	if err != nil || report.Created != 2 || report.Failed != 3 {
+	if !status.HasCode(err, stardust.CodeIncomplete) || report.Created != 2 || report.Failed != 3 {
 		t.Errorf("%+v, %v", report, err)
 	}
 	if check, err := db.Check(t.Context(), nil); err != nil || check.Damaged != 0 || check.Nodes != 3 {

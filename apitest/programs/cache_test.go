@@ -21,6 +21,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/plant"
 	"github.com/stardustdb/stardust/objectstore/memory"
@@ -121,7 +122,7 @@ func changeSomething(t *testing.T, r *rand.Rand, db *stardust.DB, step int) stri
 		return "a forget"
 	case 3:
 		write(t, tree, at, content)
-		ok(t, errorOf(db.Purge(ctx, []string{"/a/" + filepath.Base(at), "/b/" + filepath.Base(at)}, nil)))
+		ok(t, errorOf(kit.Purged(db.Purge(ctx, []string{"/a/" + filepath.Base(at), "/b/" + filepath.Base(at)}, nil))))
 		return "a purge"
 	case 4:
 		ok(t, errorOf(db.Compact(ctx, nil)))

@@ -13,6 +13,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"
@@ -51,7 +52,7 @@ func TestEveryWriteTellsItsCommit(t *testing.T) {
 			func(ctx context.Context) error { return errorOf(db.Tree().Import(ctx, os.DirFS(local), 0, nil)) },
 			func(ctx context.Context) error { return history.Undo(ctx, db, first, nil) },
 			func(ctx context.Context) error { return errorOf(history.Restore(ctx, db, first, "/first", "/first")) },
-			func(ctx context.Context) error { return errorOf(db.Erase(ctx, "/first", nil)) },
+			func(ctx context.Context) error { return errorOf(kit.Purged(db.Erase(ctx, "/first", nil))) },
 		} {
 			outer, both := stardust.TrackCommits(t.Context())
 			ctx, once := stardust.TrackCommits(outer)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 	"github.com/stardustdb/stardust/objectstore/file"
@@ -51,9 +52,14 @@ func wantErased(t *testing.T, dir string, secrets ...string) {
 func erase(t *testing.T, db *stardust.DB, path string, options *stardust.EraseOptions) (reasons string) {
 	t.Helper()
 	report, err := db.Erase(t.Context(), path, options)
-	ok(t, err)
+	ok(t, errorOf(kit.Purged(report, err)))
+	staysForGood := false
 	for _, stay := range report.Stays {
 		reasons += fmt.Sprint("(", stay.Reason, stay.Path, ")")
+		staysForGood = staysForGood || stay.Reason != stardust.StayUncompacted && stay.Reason != stardust.StayInUse
+	}
+	if isDryRun := options != nil && options.DryRun; (err != nil) != (staysForGood && !isDryRun) {
+		t.Errorf("an erase that leaves %q returns %v", reasons, err)
 	}
 	return reasons
 }
@@ -232,7 +238,7 @@ func TestAnEraseNamesEveryCopy(t *testing.T) {
 	ok(t, errorOf(tree.Rename("/b", "/moved", nil)))
 	ok(t, tree.Delete("/removed", nil))
 	write(t, tree, "/overwritten", "harmless")
-	report, err := db.Erase(t.Context(), "/key", nil)
+	report, err := kit.Purged(db.Erase(t.Context(), "/key", nil))
 	ok(t, err)
 	var named []string
 	for _, stay := range report.Stays {

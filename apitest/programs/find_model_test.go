@@ -356,7 +356,7 @@ func (m *findModel) editInAChildThatDies(file string) {
 func (m *findModel) eraseSomething(db *stardust.DB) {
 	nodes := scan(m.t, db.Tree(), "/")
 	for range nodes {
-		_, err := db.Erase(m.t.Context(), pick(m, nodes...).path, nil)
+		_, err := kit.Purged(db.Erase(m.t.Context(), pick(m, nodes...).path, nil))
 		if err == nil || !strings.Contains(err.Error(), "purge its present path too") {
 			ok(m.t, err)
 			return

@@ -79,7 +79,11 @@ inDirectory("a guest erases a literal path", async (open, directory) => {
   assert.deepEqual([await db.readdir(), await isStored()], [["copy", "scan1.pdf"], false]);
   await assert.rejects(db.erase("/scan[1].pdf"), { code: "ENOENT" });
   assert.deepEqual((await db.erase("/scan[1].pdf", { ifExists: true })).paths, []);
-  assert.equal((await db.erase("/copy", { noCompact: true })).stays.at(-1).reason, "uncompacted");
+  await assert.rejects(db.erase("/copy", { noCompact: true }), (error) => {
+    assert.deepEqual([error.reason, ...error.report.stays.map((one) => one.reason)], ["incomplete", "shared", "uncompacted"]);
+    return true;
+  });
+  assert.deepEqual(await db.readdir(), ["scan1.pdf"]);
 });
 
 inDirectory("a series is named and ended", async (open, directory) => {

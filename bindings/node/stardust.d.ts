@@ -44,7 +44,7 @@ export type TransferOptions = {
   deleteExcluded?: boolean;
   /** Says that a source without files is no mistake. */
   allowEmpty?: boolean;
-  /** With true every guard refuses. With false each only adds to the report's warnings. */
+  /** Also refuses an import into a directory that another host imports into. Otherwise that is in the report's warnings. */
   strict?: boolean;
 };
 
@@ -608,7 +608,8 @@ export class Database {
   setRetention(policy: Policy & Abortable): Promise<void>;
   retention(): Promise<Policy | null>;
   removeRetention(options?: Abortable): Promise<void>;
-  /** Removes a file or directory from every revision, and its bytes from the database's file. The path is literal. */
+  /** Removes a file or directory from every revision, and its bytes from the database's file. The path is literal.
+   * If data stays in another file, it does the rest, and rejects with the reason incomplete and the report. */
   erase(path: string, options?: EraseOptions): Promise<Erased>;
   /**
    * Waits until any process has changed something at or beneath a path, after a revision. When the timeout is over, in
@@ -641,7 +642,7 @@ export class Database {
   checkAsync(options?: Abortable): Promise<Report>;
   /** Copies a directory of the operating system into one of the database, the root by default. A missing path is made. */
   import(from: LocalPath, into?: Place, options?: Request, watch?: Watch): Report;
-  importAsync(from: LocalPath, into?: Place, options?: Abortable & TransferOptions & { host?: string }): Promise<Report>;
+  importAsync(from: LocalPath, into?: Place, options?: Abortable & TransferOptions & { host?: string; series?: string }): Promise<Report>;
 }
 
 /** Returns the version of the C library's interface. */

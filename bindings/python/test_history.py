@@ -28,7 +28,7 @@ class Commits(Case):
             lambda: db.write_text("/a", "1"), lambda: db.write_bytes("/a", LARGE), lambda: self.write_file("w"), lambda: self.write_file("a"),
             lambda: db.patch("/a", {"n": 1}), lambda: db.set_tag("t"), lambda: db.copy("/a", "/b"), lambda: db.rename("/b", "/c"),
             lambda: db.remove("/a"), lambda: db.restore("/a", "t"), lambda: db.undo("latest"), lambda: db.import_(local),
-            lambda: db.atomically(lambda tx: tx.rmtree("/d")), lambda: db.call("create", {"nodes": [{"name": "e"}]}), lambda: db.erase("/c"),
+            lambda: db.atomically(lambda tx: tx.rmtree("/d")), lambda: db.call("create", {"nodes": [{"name": "e"}]}), lambda: db.erase("/e"),
         ]):
             with self.subTest(number), db.track_commits() as commits:
                 result = write()

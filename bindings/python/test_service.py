@@ -93,8 +93,40 @@ class Upkeep(Case):
         db = self.open()
         for path in "/a", "/b":
             db.write_text(path, "the same")
-        [stay] = db.erase("/a")["stays"]
+        with self.assertRaises(stardust.Error) as caught:
+            db.erase("/a")
+        self.assertEqual((caught.exception.code, db.exists("/a")), ("incomplete", False))
+        [stay] = caught.exception.report["stays"]
         self.assertEqual((stay["reason"], stay["path"], stay["bytes"]), ("shared", "/b", 8))
+
+    def test_an_export_that_leaves_a_file_out_does_the_rest_and_raises(self):
+        db, local = self.open(), pathlib.Path(self.path).parent / "site"
+        local.mkdir()
+        (local / "index").write_text("damaged")
+        for name in "index", "other":
+            db.write_text(name, "good")
+        with self.assertRaises(stardust.Error) as caught:
+            db.export("/", local)
+        [problem] = caught.exception.report["problems"]
+        self.assertEqual((caught.exception.code, problem["path"], (local / "other").read_text()), ("incomplete", "index", "good"))
+
+    def test_imports_from_new_paths_pile_up_until_they_get_a_series(self):
+        db = self.open()
+
+        def night(number, options=None):
+            local = pathlib.Path(self.path).parent / f"night-{number}"
+            local.mkdir()
+            (local / "f").write_text(str(number))
+            db.import_(local, "/site", options)
+
+        for number in range(8):
+            night(number)
+        with self.assertRaises(stardust.Error) as caught:
+            db.forget(keep_last=1)
+        self.assertEqual((caught.exception.code, caught.exception.report["piles"]), ("incomplete", [{"destination": "/site", "series": 8}]))
+        night(8, {"series": "site"})
+        [series] = db.forget(keep_last=1)["series"]
+        self.assertEqual((series["id"], series["runs"], series["kept"]), ("site", 9, 1))
 
     def test_a_series_is_named_and_ended(self):
         db = self.open()
@@ -154,7 +186,7 @@ class Calls(Case):
     def test_a_wait_sees_another_process(self):
         db = self.open(shared=True)
         first = db.write_text("/in/a", "text")["revision"]
-        elsewhere = db.write_text("/out", "text")["revision"]
+        elsewhere = db.write_text("/out", "other")["revision"]
         self.assertEqual(db.changes(first, "/in", timeout=0.01), {"revision": elsewhere, "commits": []})
         cursor = db.changes(first, timeout=0)["cursor"]
         self.assertEqual(db.changes(cursor, timeout=0), {"revision": elsewhere, "cursor": cursor, "commits": []})

@@ -368,13 +368,13 @@ stardust_result stardust_db_check(stardust_db db, const stardust_watch *watch);
 /*
  * Copies a directory of the operating system, with everything in it, into the
  * tree's directory into (0 is the root). options is 0 or a document with workers,
- * host, exclude (an array of gitignore patterns), and the booleans delete,
+ * host, series, exclude (an array of gitignore patterns), and the booleans delete,
  * deleteExcluded, allowEmpty and strict. A deletion that looks like a mistake is
- * refused as a conflict, or listed in the report's warnings; see Guards in docs/reference/backups.md.
+ * refused as a conflict; see Guards in docs/reference/backups.md.
  * The report, also with a failure, has directories, files, bytes, created,
  * updated, unchanged, skipped, failed and problems (the first 1000, each with
- * path, error and skipped; bytes of a path that are no UTF-8 are escaped). What
- * can't be read is in the report and is no failure. Run again it takes up where
+ * path, error and skipped; bytes of a path that are no UTF-8 are escaped). If an
+ * entry fails, it does the rest, and returns STARDUST_IO incomplete. Run again it takes up where
  * it stopped. The report has moved, removed and excluded unless they are 0.
  * watch may be NULL.
  */
@@ -387,7 +387,7 @@ stardust_result stardust_db_import_path(stardust_db db, const char *from, const 
 /*
  * Copies a file or directory of the tree (0 is the root), with everything in it,
  * to a directory of the operating system. options is 0 or a document with
- * the options of an import except host, and replace (true overwrites files with
+ * the options of an import except host and series, and replace (true overwrites files with
  * other content). The report is
  * as stardust_db_import's. watch may be NULL.
  */
@@ -1030,6 +1030,8 @@ stardust_result stardust_db_history(stardust_db db, const char *path);
  * it keeps a deleted file, that file's path in deleted. cancel may be 0.
  *
  * STARDUST_INVALID_ARGUMENT: there is no rule. NOT_FOUND: a series is unknown.
+ * CONFLICT incomplete, with the report: it is done, but the destinations in piles have
+ * more than seven series of one run. Give their imports the option series.
  */
 stardust_result stardust_db_forget(stardust_db db, stardust_document options, stardust_cancel cancel);
 
@@ -1090,7 +1092,9 @@ stardust_result stardust_db_remove_retention(stardust_db db);
  *   places    the replicas, which keep their copies until a push and a gc
  *   policies  the paths whose policies went
  *
- * STARDUST_NOT_FOUND: no revision has the path. INVALID_ARGUMENT: it is the root, or a
+ * STARDUST_CONFLICT incomplete, with the report: it is done, but data stays for another
+ * reason than in_use or uncompacted. A dry run does not fail for that.
+ * NOT_FOUND: no revision has the path. INVALID_ARGUMENT: it is the root, or a
  * file that had it is still there under another. After any other failure the bytes
  * may still be there: call it again with ifExists.
  */

@@ -32,14 +32,15 @@ Identical files are left alone. Files that differ are reported, or overwritten w
 outside DIR. --dry-run prints what would change. It may miss that two names collide on a
 disk that ignores case; the export reports the pair, and get fetches the second.
 
---delete makes DIR match PATH exactly. It removes nothing if some file could not be
-exported, or if the last import into PATH is unfinished. It never removes the database,
-its key files, or anything on another file system. Excluded files are not written, and
+--delete makes DIR match PATH exactly. If some file could not be exported, or if the last
+import into PATH is unfinished, it removes only what a file has replaced. It never removes
+the database, its key files, or anything on another file system. Excluded files are not written, and
 are removed only with --delete-excluded. It warns if it removes files that are newer than
 the last import, so try --dry-run first.
 
 New files and directories get their stored permissions, times and holes. Existing ones
-get their stored permissions and times with --replace-metadata.
+get their stored permissions and times with --replace-metadata. Without that, a file that
+is overwritten keeps only the permissions that the stored file has too.
 
 Because the database may be untrusted, other metadata is restored only if listed in
 --preserve: owner, xattrs (user extended attributes), hardlinks, and privileges (setuid
@@ -65,7 +66,6 @@ To restore a machine, run it as root with --preserve all --numeric-ids.`,
 				path = cleanPath(args[1])
 			}
 			return e.Read(cmd.Context(), args[0], at.forCopyOf(path), func(s *open.Session) (err error) {
-				exclude.protect = options.Delete || options.DeleteExcluded
 				if options.Exclude, err = exclude.relativeTo(&e.Terminal, args[len(args)-1], localname.Unescape(path), existsBelowFunc(s, path)); err != nil {
 					return err
 				}
@@ -73,11 +73,7 @@ To restore a machine, run it as root with --preserve all --numeric-ids.`,
 				options.Preserve = keep.Preserve
 				options.KeyFiles = append([]string{e.Keys.PassphraseFile}, e.Keys.IdentityFiles...)
 				options.Source, options.Guards.OwnDirs = open.Redacted(args[0]), databaseDirs(e, args[0])
-				options.Guards.Refuse = []string{stardust.CodeEmptySource, stardust.CodeOwnDirectory}
-				options.Guards.Warning = func(error) {} // no warning about an unfinished run that --at names by its number
-				if at.unfinished != 0 {
-					options.Guards.Refuse = stardust.AllGuards()
-				}
+				options.Guards.AllowUnfinished = at.unfinished == 0 // --at has named any such run by its number
 				if e.UsesBucket(args[0]) {
 					defer collectGarbageSooner()()
 				}
@@ -130,7 +126,7 @@ func (t *transferFlags) runExport(ctx context.Context, e *env, s *open.Session, 
 	if report.RemovedNewer > 0 {
 		e.Warn("warning: the export %s %s newer than the last recorded import, which no backup may have", removed, ui.Files(report.RemovedNewer))
 	}
-	return t.finish(ctx, e, verb, "to "+to, report, open.OnFullDisk(to, err))
+	return t.finish(ctx, e, verb, "to "+to, report, open.OnFullDisk(to, unlessIncomplete(err)))
 }
 
 // noticeMetadataDifferences says where the exported files differ from what was recorded.

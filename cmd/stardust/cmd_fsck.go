@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -217,10 +216,12 @@ func (f *fsckCommand) report(e *env, at open.Remote, done *bucketdb.RepairReport
 	return errors.Join(err, f.checkPurgesHold())
 }
 
-// checkPurgesHold returns an error if the commits that a repair has sent again may have brought back a purged file.
+// checkPurgesHold returns an error if a purged file may be back after a repair.
 func (f *fsckCommand) checkPurgesHold() error {
 	for _, report := range f.resent {
 		switch {
+		case len(report.Purged) > 0:
+			return errors.New("the bucket has lost a purge, so it has those files again; repeat the purge with the command that the repair lists")
 		case report.UnlistedPurge:
 			return errors.New("a purge in the bucket did not record its paths, so the repair may have brought back a purged file; run your purges again, with stardust forget")
 		case report.PatternPurge:
@@ -300,8 +301,7 @@ func (f *fsckCommand) commandsToRepeat(at open.Remote) (commands []string) {
 	}
 	for _, report := range f.resent {
 		for _, path := range report.Purged {
-			pattern := strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`, ` `, `\ `).Replace(path)
-			commands = append(commands, forget("--path", pattern))
+			commands = append(commands, forget(purgeFlagFor(path)))
 		}
 		for _, policy := range report.Policies {
 			commands = append(commands, forget(flagsOfPolicy(&policy)...))

@@ -54,14 +54,15 @@ func newImportCommand(e *env) *cobra.Command {
 		Short: "Back up: copy local files and directories into the database",
 		Long: `Copy the contents of the local directory DIR into the database directory PATH (the
 root by default). FILE and PATH are created if missing. DIR may also be a single
-file.
+file. A new PATH that also exists on the local disk may be meant as a second source,
+so create that one with stardust mkdir.
 
 With --into PATH, every argument after FILE is a source. Each is stored at its own path
 below PATH, so /etc becomes PATH/etc. If one source is missing, the others are still
 imported. On Windows a source is stored without its drive letter. If another drive has
 that path already, it goes into a directory that is named for its drive.
 Import a snapshot whose path changes with a fixed PATH and without --into, so that it
-replaces the previous snapshot.
+replaces the previous snapshot, and with --series, so that its backups can expire.
 
 Content is stored only once. Files with unchanged content keep their revision;
 others get a new version. Files whose size, times and inode match an earlier import
@@ -98,8 +99,8 @@ other extended attributes, such as access lists).`,
 				}
 			}
 			if !cmd.Flags().Changed("into") {
-				if !cmd.Flags().Changed("series") { // a job with a name usually imports a snapshot under its original's path
-					noticeIfDestinationIsLocal(e, args[1], optionalArgument(args, 2))
+				if err := checkSecondSource(cmd.Context(), e, args[0], args[1], optionalArgument(args, 2)); err != nil {
+					return err
 				}
 				return im.run(cmd.Context(), e, args[0], oneSource(args[1], cleanPath(optionalArgument(args, 2))))
 			}
@@ -142,7 +143,7 @@ func (im *importFlags) addSelectionFlags(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&im.skipCaches, "exclude-caches", false, "skip the contents of directories that have a CACHEDIR.TAG")
 	cmd.Flags().BoolVarP(&im.oneDevice, "one-file-system", "x", false, "stay on DIR's file system")
 	addAllowEmptyFlag(cmd, &im.allowEmpty, "DIR")
-	cmd.Flags().BoolVar(&im.strict, "strict", false, "with --delete, refuse instead of warning if PATH has the files of another host")
+	cmd.Flags().BoolVar(&im.strict, "strict", false, "with --delete, refuse instead of warning if another host imports into PATH too")
 	addPreserveFlag(cmd, &im.preserve, "keep")
 }
 
@@ -182,16 +183,6 @@ func (im *importFlags) run(ctx context.Context, e *env, file string, list *sourc
 		return ui.Partial(err)
 	}
 	return err
-}
-
-// indexDir returns the directory of the indexes in which imports record the files that they saw, or
-// "" if there is no such directory.
-func indexDir() string {
-	caches, err := os.UserCacheDir()
-	if err != nil {
-		return ""
-	}
-	return filepath.Join(caches, "stardust", "imports")
 }
 
 // countImportBytes adds up the size of an import in the background, as the total of a visible progress bar. The caller must call
@@ -319,7 +310,7 @@ func (im *importFlags) transfer(ctx context.Context, e *env, s *open.Session, li
 	report, err := s.Tree.ImportSources(ctx, list.sources, options)
 	scanned()
 	b.Done(report.Bytes)
-	return report, err
+	return report, unlessIncomplete(err)
 }
 
 // addAllowEmptyFlag adds the flag that turns the guard against an empty source off.
@@ -329,18 +320,11 @@ func addAllowEmptyFlag(cmd *cobra.Command, allow *bool, source string) {
 
 // guards returns the safety checks for an import into a database.
 func (im *importFlags) guards(e *env, file string) stardust.Guards {
-	g := stardust.Guards{
-		Refuse: []string{stardust.CodeEmptySource}, AllowEmpty: im.allowEmpty, OwnDirs: databaseDirs(e, file),
-		SpareOtherHosts: e.Upstream != "",
+	return stardust.Guards{
+		Strict: im.strict, AllowEmpty: im.allowEmpty, OwnDirs: databaseDirs(e, file),
+		SpareOtherHosts: e.Upstream != "" && !im.strict,
 		Warning:         func(err error) { e.Warn("warning: %s", ui.Explain(err)) },
 	}
-	switch {
-	case im.strict:
-		g.Refuse = stardust.AllGuards()
-	case e.UsesBucket(file):
-		g.Refuse = append(g.Refuse, stardust.CodeOtherHost)
-	}
-	return g
 }
 
 // isGuardRefusal reports whether an error says that a safety check has refused to begin an import
@@ -395,23 +379,27 @@ func sourcesUnder(into string, locals []string) *sourceList {
 	return &sourceList{into: into, shared: true, sources: sources, err: err}
 }
 
-// noticeIfDestinationIsLocal prints a notice if the PATH of "import FILE DIR PATH" also exists locally,
-// since the user may have meant it as a second source.
-func noticeIfDestinationIsLocal(e *env, dir, path string) {
-	source, err := os.Stat(dir)
-	other, missing := os.Stat(path)
-	if err != nil || missing != nil || os.SameFile(source, other) || cleanPath(path) == "" {
-		return
+// checkSecondSource refuses "import FILE DIR PATH" if PATH was probably meant as a second source, as for tar: it names
+// something else on the local disk, and nothing in the database. A DIR that ends in PATH, as /mnt/snapshot/home ends
+// in /home, is a copy of that.
+func checkSecondSource(ctx context.Context, e *env, file, dir, path string) error {
+	source, errSource := os.Stat(dir)
+	other, errOther := os.Stat(path)
+	if errSource != nil || errOther != nil || os.SameFile(source, other) || cleanPath(path) == "" || checkNotDirectory(e, file) != nil {
+		return nil
 	}
-	if full, err := filepath.Abs(dir); err == nil && filepath.Base(full) == filepath.Base(path) {
-		return // the directory is imported under its own name
+	if full, _ := filepath.Abs(dir); filepath.IsAbs(path) && strings.HasSuffix(full, filepath.Clean(path)) {
+		return nil
 	}
-	kind := "file"
-	if other.IsDir() {
-		kind = "directory"
-	}
-	e.Notice("%s is where %s goes in the database; the local %s %s is not imported; --into / imports both",
-		ui.Quote(absolutePath(cleanPath(path))), ui.Quote(dir), kind, ui.Quote(path))
+	return e.ReadOrNothing(ctx, file, func(s *open.Session) error {
+		if _, err := s.Tree.Resolve(cleanPath(path)); !errors.Is(err, stardust.StatusNotFound) {
+			return nil // the import reports any other error
+		}
+		destination := absolutePath(cleanPath(path))
+		return ui.Usagef("%s would be stored as %s, and the local %s would not be imported; to import both, add --into /; "+
+			"if %[2]s is where it should go, first run %[4]s",
+			ui.Quote(dir), ui.Quote(destination), ui.Quote(path), ui.Command("mkdir", "-p", open.Redacted(file), destination))
+	})
 }
 
 // openLocalDirectory opens a directory so that nothing outside it can be reached

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -208,9 +209,10 @@ func checkNewBucket(ctx context.Context, e *env, to open.Remote, store objectsto
 // pushToFile pushes to another database file. It creates a missing file as a clone.
 func (p *pushCommand) pushToFile(ctx context.Context, file string, db *stardust.DB, to open.Remote) error {
 	if _, err := os.Stat(to.File); isMissing(err) {
-		if err := p.env.MayCreate(to.Text); err != nil {
+		if err := cmp.Or(p.env.MayCreate(to.Text), p.env.CheckDirectory(to.File, ui.Command("clone", file, to.File))); err != nil {
 			return err
 		}
+		p.env.Remember(to.File)
 		if err := p.env.RefuseUnencrypted(ui.Quote(file)); err != nil && !db.Encrypted() {
 			return err
 		}

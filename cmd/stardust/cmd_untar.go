@@ -68,7 +68,7 @@ func (t *transferFlags) untar(ctx context.Context, e *env, file, into string, ke
 				Progress: t.progress(b), Problem: t.problemPrinter(b), Preserve: keep.Preserve, JoinedArchives: true, EndsRun: true,
 			})
 			b.Done(report.Bytes)
-			return t.finish(ctx, e, "Imported", "into "+absolutePath(into), report, err)
+			return t.finish(ctx, e, "Imported", "into "+absolutePath(into), report, unlessIncomplete(err))
 		})
 	})
 	return ui.Stopped(ctx, err, "what arrived so far is kept; run the same command again")

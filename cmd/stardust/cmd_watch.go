@@ -80,6 +80,9 @@ When interrupted, watch finishes the batch, stores pending changes, and exits wi
 		RunE: func(cmd *cobra.Command, args []string) error {
 			w.file, w.from, w.into = args[0], args[1], cleanPath(optionalArgument(args, 2))
 			w.acceptSwappedArguments(len(args))
+			if err := checkSecondSource(cmd.Context(), e, w.file, w.from, optionalArgument(args, 2)); err != nil {
+				return err
+			}
 			return w.watch(cmd.Context(), e)
 		},
 		ValidArgsFunction: complete(e, completeFile, completeLocal, completePath),
@@ -129,7 +132,7 @@ func (w *watchCommand) watch(ctx context.Context, e *env) error {
 	if err := w.patterns.apply(&e.Terminal, w.list); err != nil {
 		return err
 	}
-	rules, err := transfer.NewRules(w.list.sources[0].Exclude, w.from, databaseDirs(e, w.file))
+	rules, err := transfer.NewRules(w.list.sources[0].Exclude, w.from, nil, databaseDirs(e, w.file))
 	if err != nil {
 		return err
 	}
@@ -229,8 +232,7 @@ func (w *watchCommand) store(ctx context.Context, e *env, s *open.Session, b wat
 	options := w.options(e)
 	if w.last != nil { // after the first batch, the directory may well become empty, and the warnings have been given
 		options.Guards.AllowEmpty, options.Guards.Warning = true, func(error) {}
-		options.Guards.SpareOtherHosts = options.Guards.SpareOtherHosts || slices.Contains(options.Guards.Refuse, stardust.CodeOtherHost)
-		options.Guards.Refuse = nil
+		options.Guards.SpareOtherHosts, options.Guards.Strict = true, false
 	}
 	if err := checkNoFileInPath(s, w.into); err != nil {
 		return nil, err
@@ -256,6 +258,7 @@ func (w *watchCommand) store(ctx context.Context, e *env, s *open.Session, b wat
 		show(p)
 	}
 	report, err := s.Tree.ImportSources(ctx, w.list.sources, options)
+	err = unlessIncomplete(err) // the failures are printed, and the watch goes on
 	w.revision = max(report.Revision, before.Revision())
 	if err == nil && (all || report.Revision != before.Revision()) {
 		w.printOutcome(e, report, len(again))

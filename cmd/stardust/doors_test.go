@@ -82,10 +82,10 @@ func TestTheDoorsCatchPlantedBugs(t *testing.T) {
 			File: root + "internal/db/tree/attributes.go", Right: "return attributes.IsBucketSetting(m.Name)", Wrong: "return false",
 		},
 		"hosts share a series": {
-			File: root + "internal/db/engine/retention.go", Right: "Host: row.Host, ", Wrong: "",
+			File: root + "internal/db/tree/run.go", Right: "Host: m.Host, ", Wrong: "",
 		},
 		"puts are no series": {
-			File: root + "internal/db/engine/retention.go", Right: ", Files: row.Files", Wrong: "",
+			File: root + "internal/db/tree/run.go", Right: ", Files: m.Files", Wrong: "",
 		},
 		"each commit of a command is a run": {
 			File: root + "internal/db/retain/decide.go", Right: "ended[run.ID] = true", Wrong: "",
@@ -412,7 +412,7 @@ func (m *model) wrote(succeeded bool, path, content string) {
 func (m *model) importFiles() {
 	host, into := pick(m, "one", "two"), pick(m, "/backups/home", "/backups/home", "/backups/secret-etc")
 	content := m.content()
-	args := []string{"import", m.file, m.local(files{pick(m, "a", "b"): content}), into, "--delete", "--host", host}
+	args := []string{"import", m.file, m.sourceOf(into, files{pick(m, "a", "b"): content}), into, "--delete", "--host", host}
 	if m.random.IntN(5) == 0 {
 		m.imports++
 		args = append(args, "--time", fmt.Sprintf("2029-12-01T00:%02d:00Z", m.imports))
@@ -668,9 +668,16 @@ func (m *model) purge() {
 	target := pick(m, m.anyFile(), "/backups/secret-etc")
 	m.addTrace("purge %s", target)
 	code, stdout, _ := m.command("forget", m.file, "--path", target, "--json")
-	var report struct{ Paths []string }
-	if code == 0 {
+	var report struct {
+		Paths []string
+		Stays []stardust.Stay
+	}
+	if stdout != "" {
 		m.must(json.Unmarshal([]byte(stdout), &report))
+		if code != min(len(report.Stays), 1) {
+			m.failf("the purge exits with %d, and says %s", code, stdout)
+		}
+		code = 0
 	}
 	for _, s := range m.states {
 		now := m.read(s.revision)

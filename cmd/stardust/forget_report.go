@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,14 +14,12 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
-	"github.com/stardustdb/stardust/internal/base/localname"
 	"github.com/stardustdb/stardust/internal/base/treepath"
 	"github.com/stardustdb/stardust/internal/db/retain"
-	"github.com/stardustdb/stardust/internal/db/tree"
 )
 
-// maxRemnantNotices bounds the notices about purged content that stays; --json lists all of it.
-const maxRemnantNotices = 20
+// maxListedStays bounds the lines about purged data that stays; --json lists all of it.
+const maxListedStays = 20
 
 // printNotices prints notices about the effects of a forget that the user may not expect.
 func (f *forgetCommand) printNotices(e *env, report *stardust.PurgeReport) {
@@ -34,38 +31,51 @@ func (f *forgetCommand) printNotices(e *env, report *stardust.PurgeReport) {
 		e.Warn("warning: --revision overrides a reason to keep it: %s", reason)
 	}
 	f.noticeSeries(e, report.Series)
-	f.warnOfLostPuts(e, report.LostPuts)
 	for _, path := range report.Policies {
 		e.Warn("warning: the policy of %s %s with its path; forget --in PATH --save stores one again", ui.Quote(path), f.didOrWould("went", "would go"))
 	}
 	if report.BarsOldReleases {
 		e.Warn("warning: a file had moved into the purged directory and out again, so forgets, purges and policies %s release 0.8 or later", f.didOrWould("now need", "would need"))
 	}
-	for _, path := range report.Namesakes {
-		e.Warn("warning: %s, and stays; if that is an earlier version, purge this path as well with --path", tree.DescribeNamesake(path, ui.Quote(path)))
-	}
-	for i, r := range report.Remnants {
-		if i == maxRemnantNotices {
-			e.Notice("and more in %s; --json lists all", ui.Plural(int64(len(report.Remnants)-i), "other place", "other places"))
-			break
-		}
-		if r.Chunks > 0 {
-			e.Notice("purged content stays, %s in %s: %s", f.formatWithUnit(r.Bytes), ui.Plural(r.Chunks, "chunk", "chunks"), describeRemnant(r))
-		}
-		if r.Moved {
-			e.Notice("%s keeps its versions, since only an import took it for a purged file that moved; give this path to --path too if it must go", ui.Quote(r.Path))
-		}
-	}
 }
 
-func describeRemnant(r stardust.Remnant) string {
-	switch {
-	case r.Path == "":
-		return fmt.Sprintf("the payload %s, which no file names, has it too; forget --unnamed frees that", r.Digest)
-	case r.Revision != 0:
-		return fmt.Sprintf("%s has it too, at revision %d", ui.Quote(r.Path), r.Revision)
+// reportRest lists what a forget could not delete, and returns the error that stands for it. A dry run ignores that error.
+func (f *forgetCommand) reportRest(e *env, report *stardust.PurgeReport) error {
+	for _, stay := range report.Stays[:min(len(report.Stays), maxListedStays)] {
+		e.Warn("stays: %s", stay.Message)
 	}
-	return ui.Quote(r.Path) + " has it too"
+	for _, pile := range report.Piles {
+		e.Warn("%d imports into %s cannot expire, since each came from another path, disk or host. "+
+			"If they are one job, add --series NAME to its import, which then adopts them. Otherwise tag those that you want to keep, or let them expire with: %s",
+			pile.Series, ui.Quote(pile.Destination), f.commandLineWith("--end-series", idsOfSingleRuns(report.Series, pile.Destination)...))
+	}
+	switch {
+	case len(report.Stays) > maxListedStays:
+		return fmt.Errorf("the purge is done, but some of the data stays in %d other places; --json lists all", len(report.Stays))
+	case len(report.Stays) > 0:
+		return errors.New("the purge is done, but some of the data stays in " + ui.Plural(int64(len(report.Stays)), "other place", "other places"))
+	case len(report.Piles) > 0:
+		return errors.New("the rules were applied, but some backups cannot expire without --series")
+	}
+	return nil
+}
+
+// idsOfSingleRuns returns the ids that end the unnamed series of one run in a destination, and no other series.
+func idsOfSingleRuns(all []stardust.Series, destination string) (ids []string) {
+	hasOthers := false
+	for _, s := range all {
+		switch {
+		case s.Destination != destination || s.Name != "":
+		case s.Runs == 1:
+			ids = append(ids, s.ID)
+		default:
+			hasOthers = true
+		}
+	}
+	if hasOthers {
+		return ids
+	}
+	return []string{destination}
 }
 
 // describePolicy says what a policy keeps, and where.
@@ -163,11 +173,12 @@ func (f *forgetCommand) printJSON(e *env, report *stardust.PurgeReport) error {
 		Remnants     []stardust.Remnant `json:"remnants,omitempty"`
 		Namesakes    []string           `json:"namesakes,omitempty"`
 		Policies     []string           `json:"policies,omitempty"`
-		LostPuts     []string           `json:"lostPuts,omitempty"`
+		Stays        []stardust.Stay    `json:"stays,omitempty"`
+		Piles        []stardust.Pile    `json:"piles,omitempty"`
 	}{
 		f.DryRun, report.Kept, report.Forgotten, report.Versions, report.Payloads, report.PayloadBytes,
 		report.Chunks, report.ChunkBytes, report.LeftBytes, nil, report.Paths, report.Series, report.Remnants, report.Namesakes, report.Policies,
-		report.LostPuts,
+		report.Stays, report.Piles,
 	}
 	for _, r := range report.Revisions {
 		out.Revisions = append(out.Revisions, revisionOutcome{r.ID, r.Time, r.Reasons})
@@ -235,6 +246,9 @@ func describeSeries(e *env, s *stardust.Series) string {
 	if s.Source != "" {
 		kind = "imports of " + e.Name(s.Source) + " into"
 	}
+	if s.FileSystem != "" {
+		kind = "imports of " + e.Name(s.Source) + " on the file system " + e.Name(s.FileSystem) + " into"
+	}
 	job := fmt.Sprintf("%s %s from %s", kind, e.Name(s.Destination), e.Name(cmp.Or(s.Host, "any host")))
 	if s.Name != "" {
 		job = "named " + e.Name(s.Name)
@@ -251,36 +265,28 @@ const maxDeletedNotices = 3
 
 // noticeSeries prints notices about the series that keep more than the user may expect.
 func (f *forgetCommand) noticeSeries(e *env, all []stardust.Series) {
-	newestAt := make(map[string]stardust.Series) // by destination
 	notices := 0
 	for _, s := range all {
-		if s.Newest > newestAt[s.Destination].Newest {
-			newestAt[s.Destination] = s
-		}
 		if s.Deleted != "" && notices < maxDeletedNotices {
 			notices++
 			f.noticeDeleted(e, &s)
 		}
 	}
-	f.noticeIdle(e, all, newestAt)
-	noticeRotatingSources(e, all, newestAt)
+	f.noticeIdle(e, all)
 }
 
-// noticeIdle offers to end the idle series that keep deleted files or have piled up, and explains such a pile.
-func (f *forgetCommand) noticeIdle(e *env, all []stardust.Series, newestAt map[string]stardust.Series) {
+// noticeIdle offers to end the idle series that keep deleted files or are many, and explains many idle destinations.
+func (f *forgetCommand) noticeIdle(e *env, all []stardust.Series) {
 	idle := slices.DeleteFunc(slices.Clone(all), func(s stardust.Series) bool { return !s.Idle })
-	revisions := make(map[int64]bool)
+	revisions, destinations := make(map[int64]bool), make(map[string]bool)
 	for _, s := range idle {
-		revisions[s.Newest] = true
+		revisions[s.Newest], destinations[s.Destination] = true, true
 	}
-	isPile, hostChanges := len(revisions) >= retain.IdlePile, false
+	areMany := len(revisions) >= retain.IdlePile
 	var stopped []string
 	for _, s := range idle {
 		// A job with one recent run may be healthy, and ending its series would expire its only backup.
-		hasRested := e.Now().Sub(s.NewestTime) > retain.IdleTime
-		isSuperseded := isPile && newestAt[s.Destination].Host != s.Host
-		hostChanges = hostChanges || isSuperseded
-		if isSuperseded || hasRested && (isPile || s.Deleted != "") {
+		if e.Now().Sub(s.NewestTime) > retain.IdleTime && (areMany || s.Deleted != "") {
 			stopped = append(stopped, s.ID)
 		}
 	}
@@ -289,29 +295,10 @@ func (f *forgetCommand) noticeIdle(e *env, all []stardust.Series, newestAt map[s
 			ui.Plural(int64(len(stopped)), "series looks", "series look"), f.commandLineWith("--end-series", stopped...))
 		e.Notice(unchangedJobs)
 	}
-	switch {
-	case hostChanges:
-		e.Notice("a job whose host name changes begins a series each time, unless it is run with --series NAME")
-	case isPile:
-		e.Notice("%d series get no new runs, so their files never expire; if they are snapshots with a new path each time, "+
-			"import them to one PATH, without --into: stardust import %s SNAPSHOT /home --delete", len(idle), ui.ShellWord(f.file))
-	}
-}
-
-// noticeRotatingSources names the destinations in which several sources each keep their own runs. It is silent once the
-// job has a name.
-func noticeRotatingSources(e *env, all []stardust.Series, newestAt map[string]stardust.Series) {
-	sources := make(map[string]int) // by destination
-	for _, s := range all {
-		if s.Source != "" && !s.Idle && newestAt[s.Destination].Name == "" {
-			sources[s.Destination]++
-		}
-	}
-	for _, path := range slices.Sorted(maps.Keys(sources)) {
-		if sources[path] > 1 {
-			e.Notice("%d folders take turns in %s, and each keeps its own backups; if they are one job, such as a snapshot for each weekday, "+
-				"import them with --series NAME to keep fewer", sources[path], ui.Quote(path))
-		}
+	if areMany && len(destinations) >= retain.IdlePile {
+		e.Notice("%d directories get no new runs, so their files never expire; if they are snapshots with a new path each time, "+
+			"import them to one PATH, without --into: %s", len(destinations),
+			ui.Command("import", f.file, "SNAPSHOT", "/home", "--delete", "--series", "home"))
 	}
 }
 
@@ -325,37 +312,14 @@ func (f *forgetCommand) noticeDeleted(e *env, s *stardust.Series) {
 		why = ", since a kept run keeps the whole tree of its time"
 	}
 	e.Notice("%s was deleted, but the last %s of %s still has it%s; to purge it from all history: %s",
-		ui.Quote(s.Deleted), run, ui.Quote(s.ID), why, f.commandLineWith("--path", exactPatternFor(s.Deleted)))
-}
-
-// warnOfLostPuts warns of deleted files that their owner may believe a series to keep.
-func (f *forgetCommand) warnOfLostPuts(e *env, paths []string) {
-	if len(paths) == 0 {
-		return
-	}
-	what := ui.Quote(paths[0])
-	if len(paths) > 1 {
-		what += " and " + ui.Plural(int64(len(paths)-1), "other file", "other files")
-	}
-	e.Warn("warning: %s, deleted after a single put, %s for good; one put is no series, so give it --series NAME to keep it",
-		what, f.didOrWould("went", "would go"))
-}
-
-// exactPatternFor returns the pattern that matches just one path of the tree.
-func exactPatternFor(path string) string {
-	pattern := strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`, "\r", "[\r]").Replace(localname.Unescape(path))
-	pattern, endsInSpace := strings.CutSuffix(pattern, " ")
-	if endsInSpace {
-		return pattern + `\ `
-	}
-	return pattern
+		ui.Quote(s.Deleted), run, ui.Quote(s.ID), why, f.commandLineWith(purgeFlagFor(s.Deleted)))
 }
 
 // commandLineWith returns a forget command line for the same database, with the flag once for each value.
 func (f *forgetCommand) commandLineWith(flag string, values ...string) string {
-	words := []string{"stardust", "forget", ui.ShellWord(f.file)}
+	words := []string{"forget", f.file}
 	for _, value := range values {
-		words = append(words, flag, ui.ShellWord(value))
+		words = append(words, flag, value)
 	}
-	return strings.Join(words, " ")
+	return ui.Command(words...)
 }

@@ -73,7 +73,7 @@ func TestCommandsSayTheSameBesideAServer(t *testing.T) {
 	server := serveSocket(t, filepath.Join(beside, "db"))
 	for _, line := range []string{
 		"import db in /in", "tag db one", "put db new /in/a", "mkdir db /x", "mv db /in/d /x/d", "rm db /missing", "rm -r db /x",
-		"restore db /in/d --at one", "tag db -d one", "forget db --path secret --path d", "forget db --keep-last 1", "find db", "cat db /in/a",
+		"restore db /in/d --at one", "tag db -d one", "forget db --pattern secret --pattern d", "forget db --keep-last 1", "find db", "cat db /in/a",
 	} {
 		code, want, _ := stardustCommand(t, alone, strings.Fields(line)...)
 		if got, stdout, stderr := stardustCommand(t, beside, strings.Fields(line)...); got != code || withoutRates(stdout) != withoutRates(want) {

@@ -18,6 +18,7 @@ import (
 	"io/fs"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"regexp"
 	"syscall"
 	"time"
@@ -102,7 +103,11 @@ type env struct {
 
 // newEnv returns the process's own streams, clock and environment.
 func newEnv() *env {
-	return &env{Opener: open.New(ui.Standard()), indexes: indexDir()}
+	e := &env{Opener: open.New(ui.Standard())}
+	if caches, err := os.UserCacheDir(); err == nil {
+		e.indexes, e.KnownDir = filepath.Join(caches, "stardust", "imports"), filepath.Join(caches, "stardust", "databases")
+	}
+	return e
 }
 
 // isMissing reports whether an error says that a node or file does not exist.

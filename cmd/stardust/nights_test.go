@@ -230,7 +230,12 @@ func (n *nights) mayPurge(machine, db string) {
 		return
 	}
 	top := tops[n.random.IntN(len(tops))]
-	n.do(machine, "forget", db, "--path", "/"+machine+"/"+top, "--compact")
+	code, _, said := n.try(machine, "forget", db, "--path", "/"+machine+"/"+top, "--compact")
+	// A file in the trash has earlier versions where it came from, and a replay leaves the diverged file.
+	mayStay := top == ".Trash" || strings.Contains(said, "was set aside")
+	if code != 0 && (!mayStay || !strings.HasSuffix(said, "other place\n") && !strings.HasSuffix(said, "other places\n")) {
+		n.failf("stuck: exit code %d", code)
+	}
 	n.drop(machine, top, n.backupsOf(machine))
 	n.purged = append(n.purged, top)
 	if top != ".Trash" {

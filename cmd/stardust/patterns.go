@@ -29,10 +29,7 @@ const longestPatternFile = 64 << 20
 type patterns struct {
 	list     []pattern
 	excludes bool // a flag that excludes has been seen
-	// exports says that the patterns are for an export. With protect, they keep local files from being deleted, so
-	// none may be misread.
-	exports bool
-	protect bool
+	exports  bool // the patterns are for an export
 }
 
 // pattern is a line of a gitignore file, as it was given. One from a flag has slashes, also on Windows.
@@ -59,14 +56,13 @@ func (p *patterns) addFlags(cmd *cobra.Command) {
 	flags.Var(patternFlag{read, "file"}, "exclude-from", "read exclude patterns from this file, or - for standard input; may be repeated")
 }
 
-// checkFlagPatterns refuses a pattern in a flag that is not well formed. Only a file may have one, as for git.
-func (p *patterns) checkFlagPatterns() error {
+// checkLines refuses a doubtful pattern, unless it spells a path that exists in one of the tops.
+func (p *patterns) checkLines(tops ...ignore.Top) error {
 	for _, one := range p.list {
-		if one.where != "" {
-			continue
-		}
-		if err := new(ignore.Rules).Add(one.text); err != nil {
-			return err
+		doubt := ignore.CheckLine(one.text, one.where == "")
+		spellsPath := func(top ignore.Top) bool { return top.Has(one.text) || top.Has(strings.TrimPrefix(one.text, "!")) }
+		if doubt != nil && !slices.ContainsFunc(tops, spellsPath) {
+			return one.describe(doubt)
 		}
 	}
 	return nil
@@ -114,41 +110,24 @@ func (p *patterns) read(name string, from io.Reader) error {
 // database, with those that are written as paths made relative. stored, if not nil, tells
 // whether the database has a path below that one.
 func (p *patterns) relativeTo(t *ui.Terminal, dir, path string, stored func(string) bool) ([]string, error) {
-	if err := p.checkFlagPatterns(); err != nil {
-		return nil, err
-	}
-	p.warnOfRsyncRules(t)
 	top := localPatternBases()
 	top.Dir, top.Path, top.Stored = dir, path, stored
+	if err := p.checkLines(top); err != nil {
+		return nil, err
+	}
 	var all []string
 	for i := range p.list {
 		one := &p.list[i]
 		lines, doubt := top.Patterns(one.text, one.where == "")
 		all = append(all, lines...)
-		switch {
-		case doubt == nil, p.exports && errors.Is(doubt, ignore.ErrAnchored):
-		case !p.protect || errors.Is(doubt, ignore.ErrOutside):
-			one.warn(t, doubt)
-		case one.where == "":
-			return nil, doubt
-		default:
-			return nil, ui.About(one.where, doubt)
+		if p.exports && errors.Is(doubt, ignore.ErrAnchored) {
+			continue
+		}
+		if err := one.settle(t, doubt); err != nil {
+			return nil, err
 		}
 	}
 	return all, nil
-}
-
-// warnOfRsyncRules warns of each line of a file that looks like a filter rule of rsync. As a gitignore pattern, such
-// a line matches only names that begin with its sign and a space.
-func (p *patterns) warnOfRsyncRules(t *ui.Terminal) {
-	for _, one := range p.list {
-		for sign, instead := range map[string]string{"- ": "", "+ ": "!"} {
-			rest, isRule := strings.CutPrefix(one.text, sign)
-			if isRule && one.where != "" {
-				one.warn(t, fmt.Errorf("%s looks like a rule of rsync, but is read as a gitignore pattern; write %s", ui.Quote(one.text), ui.Quote(instead+rest)))
-			}
-		}
-	}
 }
 
 // localPatternBases returns the working and home directories, against which a pattern that is written as a
@@ -171,14 +150,24 @@ func homeDir() string {
 	return account.HomeDir
 }
 
-// warn prints a warning about a doubtful pattern. It is no error, since one pattern must not end a
-// nightly backup, least of all a pattern from a file that is shared with git.
-func (p *pattern) warn(t *ui.Terminal, doubt error) {
-	if p.where == "" {
-		t.Warn("warning: %v", doubt)
-		return
+// settle returns the error that a doubt about the pattern, which may be nil, calls for. Two doubts get only a warning, since the
+// pattern does what it says: one that is meant for another machine or source, and one like /tmp in a project's .gitignore.
+func (p *pattern) settle(t *ui.Terminal, doubt error) error {
+	if errors.Is(doubt, ignore.ErrOutside) || errors.Is(doubt, ignore.ErrAnchored) {
+		p.warn(t, doubt)
+		return nil
 	}
-	t.Warn("warning: %s: %v", p.where, doubt)
+	return p.describe(doubt)
+}
+
+func (p *pattern) warn(t *ui.Terminal, doubt error) { t.Warn("warning: %v", p.describe(doubt)) }
+
+// describe puts the pattern's file and line before a doubt. Nil stays nil.
+func (p *pattern) describe(doubt error) error {
+	if p.where == "" {
+		return doubt
+	}
+	return ui.About(p.where, doubt)
 }
 
 // patternFlag is one of several flags that add to the same patterns, so that
@@ -216,24 +205,31 @@ type sharedPattern struct {
 // applyShared distributes the command line's patterns to the sources of an import with --into. A
 // full path means that path alone; every other pattern holds in each source.
 func (p *patterns) applyShared(t *ui.Terminal, list *sourceList) error {
-	if err := p.checkFlagPatterns(); err != nil || len(p.list) == 0 {
+	if len(p.list) == 0 {
+		return nil
+	}
+	top := localPatternBases()
+	tops := make([]ignore.Top, len(list.sources))
+	for i, source := range list.sources {
+		top.Dir, top.Path = source.Local, localname.Unescape(cleanPath(source.Path))
+		tops[i] = top
+	}
+	if err := p.checkLines(tops...); err != nil {
 		return err
 	}
-	p.warnOfRsyncRules(t)
-	top := localPatternBases()
 	all := make([]sharedPattern, len(p.list))
 	for i := range p.list {
 		all[i] = sharedPattern{pattern: &p.list[i], full: ignore.ParseFullPath(p.list[i].text, top.Home)}
 	}
 	for i := range list.sources {
-		source := &list.sources[i]
-		top.Dir, top.Path = source.Local, localname.Unescape(cleanPath(source.Path))
-		source.Exclude = list.patternsFor(t, source, &top, all)
+		list.sources[i].Exclude = list.patternsFor(t, &list.sources[i], &tops[i], all)
 	}
 	for _, one := range all {
 		switch {
 		case one.doubt != nil && !(one.applies && errors.Is(one.doubt, ignore.ErrOutside)):
-			one.warn(t, one.doubt)
+			if err := one.settle(t, one.doubt); err != nil {
+				return err
+			}
 		case !one.applies:
 			one.warn(t, fmt.Errorf("pattern %s: is a full path outside all sources, so it matches nothing; write ./NAME for a name at the top of each", one.text))
 		}

@@ -31,7 +31,12 @@ func (w *world) do(command string, args ...string) int64 {
 
 func (w *world) importText(into, text string, flags ...string) int64 {
 	w.Helper()
-	return w.do("import", append([]string{w.local(files{"f": text}), into, "--delete"}, flags...)...)
+	return w.do("import", append([]string{w.sourceOf(into, files{"f": text}), into, "--delete"}, flags...)...)
+}
+
+// sourceOf fills the one local folder that is imported to a destination, and returns its path.
+func (w *world) sourceOf(into string, content files) string {
+	return w.refill(filepath.Join("source"+strings.ReplaceAll(into, "/", "-"), into), content)
 }
 
 func (w *world) putText(to, text string) int64 {
@@ -134,13 +139,52 @@ func TestRetentionKeepsWhatItPromises(t *testing.T) {
 			}
 			lastNight := w.now().Format(time.RFC3339)
 			for night := range 4 {
-				w.importText("/", fmt.Sprint("old ", night), "--time", fmt.Sprint("2029-01-0", 1+night))
+				w.importText("/", fmt.Sprint("old ", night), "--time", fmt.Sprint("2029-10-0", 1+night))
 			}
 			w.do("forget", "--keep-daily", "4")
-			w.keeps("/f", "new 0", "new 1", "new 2", "new 3", "old 3")
+			w.keeps("/f", "new 0", "new 1", "new 2", "new 3", "old 0", "old 1", "old 2", "old 3") // by their dates, and by their order
 			if got := w.succeeds("cat", w.file, "/f", "--at", lastNight); got != "new 3" {
 				w.Errorf("last night's time finds %q", got)
 			}
+			w.says(0, []string{"cat", w.file, "/f", "--at", "2029-10-02"}, "old 1")
+			w.says(0, []string{"cat", w.file, "/f", "--at", "now"}, "old 3")
+			w.do("forget", "--keep-within", "30d")
+			w.keeps("/f", "new 0", "new 1", "new 2", "new 3", "old 3")
+		},
+		"a clock that went back costs no newer backup": func(w *world) {
+			for _, rule := range [][]string{{"--keep-last", "3"}, {"--keep-hourly", "3"}, {"--keep-within", "5h"}} {
+				into := "/" + rule[0]
+				for hour := range 6 {
+					if hour == 3 {
+						w.pass(-10 * aDay)
+					}
+					w.pass(time.Hour)
+					w.importText(into, fmt.Sprint(hour))
+				}
+				w.pass(10 * aDay)
+				w.says(0, []string{"cat", w.file, into + "/f", "--at", "now"}, "5")
+				w.do("forget", rule...)
+				if got := w.contentsOf(into + "/f"); len(got) < 3 || !slices.Equal(got[len(got)-3:], []string{"3", "4", "5"}) {
+					w.Errorf("%s keeps %q", rule, got)
+				}
+			}
+		},
+		"now is the latest revision after a clock that was ahead": func(w *world) {
+			w.importText("/", "early")
+			w.pass(aDay)
+			w.importText("/", "late")
+			w.pass(-aDay)
+			w.says(0, []string{"cat", w.file, "/f", "--at", "now"}, "late")
+		},
+		"saving a policy deletes nothing": func(w *world) {
+			for _, text := range []string{"one", "two", "three"} {
+				w.putText("/draft", text)
+			}
+			w.do("forget", "--keep-last", "1", "--save")
+			w.do("forget", "--keep-last", "1", "--save", "--detach", "--compact")
+			w.keeps("/draft", "one", "two", "three")
+			w.do("forget")
+			w.keeps("/draft", "three")
 		},
 		"a server keeps a deleted file for a day": func(w *world) {
 			w.do("mkdir", "/docs")
@@ -230,10 +274,11 @@ func TestRetentionKeepsWhatItPromises(t *testing.T) {
 			secret := string(noise.Bytes(1, 9<<20))
 			w.putText("/secret", secret)
 			w.putText("/copy", secret+"and more")
-			_, _, said := w.command("forget", w.file, "--path", "/secret")
-			if !strings.Contains(said, "purged content stays") || !strings.Contains(said, "/copy has it too") {
-				w.Errorf("it says %q", said)
-			}
+			w.putText("/other", "text")
+			w.says(0, w.forgetWith("--path", "/secret", "--dry-run"), `stays: "/copy" has`)
+			w.says(1, w.forgetWith("--path", "/secret", "--compact", "--quiet"), `stays: "/copy" has`, "The file took")
+			w.keeps("/secret")
+			w.says(0, w.forgetWith("--path", "/copy"))
 		},
 		"a purge takes a name that only a run and a policy still have": func(w *world) {
 			w.importText("/kept", "text")
@@ -402,26 +447,48 @@ func TestASeriesLastsUntilItsOwnerEndsIt(t *testing.T) {
 			w.keeps("/dumps/1/f")
 			w.keeps("/dumps/2/f", "dump")
 		},
-		"idle series pile up, and the printed command ends them": func(w *world) {
-			for night := range 6 {
+		"a host name that changes makes a pile, and the printed command ends it": func(w *world) {
+			for night := range 8 {
 				w.importText("/home", fmt.Sprint(night), "--host", fmt.Sprint("c", night))
 			}
-			_, command, _ := strings.Cut(w.says(0, w.forgetWith("--keep-last", "1"), "5 series look idle", "--series NAME"), ": stardust ")
+			_, command, _ := strings.Cut(w.says(1, w.forgetWith("--keep-last", "1"), "8 imports into /home", "--series NAME"), ": stardust ")
 			command, _, _ = strings.Cut(command, "\n")
 			w.says(0, strings.Fields(command))
 			w.do("forget", "--keep-last", "1")
-			w.keeps("/home/f", "5")
+			w.keeps("/home/f", "7")
+		},
+		"the deletion of a branch ends the series beneath it, and an undo brings them back": func(w *world) {
+			w.putText("/main/f", "main")
+			for _, branch := range []string{"/gone", "/back", "/stays"} {
+				w.do("branch", "/main", branch)
+				w.importText(branch+"/out", "first in "+branch)
+				w.importText(branch+"/out", "second in "+branch)
+				w.putText(branch+"/put", "1")
+				w.putText(branch+"/put", "2")
+				if branch != "/stays" {
+					w.do("branch", "--delete", branch, "--force")
+				}
+				if branch == "/back" {
+					w.do("undo", "latest")
+				}
+			}
+			w.crowd(2)
+			w.do("forget", "--keep-last", "2")
+			w.keeps("/gone/out/f")
+			w.keeps("/gone/put")
+			w.keeps("/back/out/f", "first in /back", "second in /back")
+			w.keeps("/stays/out/f", "first in /stays", "second in /stays")
 		},
 		"the last import has a removed file": func(w *world) {
-			w.do("import", w.local(files{"a[1]": "secret", "a1": "other"}), "/home")
+			w.do("import", w.sourceOf("/home", files{"a[1]": "secret", "a1": "other"}), "/home")
 			w.do("rm", "/home/a[1]")
-			w.says(0, w.forgetWith("--keep-last", "1"), "the last import", `--path '/home/a\[1]'`)
-			w.do("forget", "--path", `/home/a\[1]`)
+			w.says(0, w.forgetWith("--keep-last", "1"), "the last import", `--pattern '/home/a\[1]'`)
+			w.do("forget", "--pattern", `/home/a\[1]`)
 			w.keeps("/home/a[1]")
 			w.keeps("/home/a1", "other")
 		},
 		"the last put has another job's removed file": func(w *world) {
-			w.do("import", w.local(files{"large": "large"}), "/home")
+			w.do("import", w.sourceOf("/home", files{"large": "large"}), "/home")
 			w.putText("/note", "0")
 			w.putText("/note", "1")
 			w.importText("/home", "small")
@@ -519,66 +586,54 @@ func TestAFileIsDetachedFromOnePlace(t *testing.T) {
 	w.keeps("/home/f", "3")
 }
 
-func TestAStoredPathIsNeverTakenForAPatternOfOthers(t *testing.T) {
+func TestAPurgedPathIsNeverAPatternOfOthers(t *testing.T) {
 	need.NoRace(t)
 	need.NotOnWindows(t, need.NoGuests)
 	t.Parallel()
 	for _, c := range []struct{ argument, named, other, exact string }{
 		{"/up/scan[1].pdf", "/up/scan[1].pdf", "/up/scan1.pdf", `/up/scan\[1].pdf`},
 		{"up/*", "/up/*", "/up/other", `/up/\*`},
-		{"/a?/", "/a?/f", "/ab/f", `/a\?/`},
+		{"/a?/", "/a?/f", "/ab/f", `/a\?`},
 	} {
 		t.Run(c.argument, func(t *testing.T) {
 			w := newWorld(t, "paths")
 			w.putText("/stays", "stays")
 			w.putText(c.other, "other")
 			w.putText(c.named, "named")
-			w.says(2, w.forgetWith("--path", c.argument), "--path "+ui.ShellWord(c.exact)+",", "--pattern "+ui.ShellWord(c.argument))
+			w.says(2, w.forgetWith("--path", c.argument), "--pattern "+ui.ShellWord(c.exact)+",", "--pattern "+ui.ShellWord(c.argument))
 			w.keeps(c.other, "other")
 			w.keeps(c.named, "named")
 			w.says(0, w.forgetWith("--pattern", c.argument, "--dry-run"), "- "+c.other+"\n")
-			w.do("forget", "--path", c.exact)
+			w.do("forget", "--pattern", c.exact)
 			w.keeps(c.other, "other")
 			w.keeps(c.named)
 		})
 	}
-	t.Run("a plain name matches in every directory", func(t *testing.T) {
+	t.Run("what would do more as a pattern is refused", func(t *testing.T) {
 		w := newWorld(t, "paths")
-		for _, path := range []string{"/stays", "/key", "/old/key", "/id", "/old/id"} {
+		paths := []string{"/key", "/old/key", "/old/id", `/a\b`, "/ab", "/c ", "/c", "/x.log", "/old[1]", "/old1"}
+		for _, path := range paths {
 			w.putText(path, path)
 		}
-		w.says(0, w.forgetWith("--path", "key"), "warning", "--path /key")
-		w.do("forget", "--path", "/id")
-		for _, path := range []string{"/key", "/old/key", "/id"} {
-			w.keeps(path)
+		w.do("rm", "/old1") // the history still has it
+		w.says(2, w.forgetWith("--path", "key"), "--path /key,", "--pattern key")
+		for _, argument := range []string{"id", `/a\b`, "/c ", "*.log", "/old[1]", ""} {
+			w.says(2, w.forgetWith("--path", argument))
 		}
-		w.keeps("/old/id", "/old/id")
-	})
-	t.Run("without wildcards nothing is refused", func(t *testing.T) {
-		w := newWorld(t, "paths")
-		for _, path := range []string{"/stays", `/a\b`, "/ab", "/c ", "/c", "/!key", "/up/key", "/up/other"} {
-			w.putText(path, path)
-		}
-		w.says(0, w.forgetWith("--path", `/a\b`, "--path", "/c ", "--path", "/up/*", "--path", "!key"),
-			"--path "+ui.ShellWord(`/a\\b`), "--path "+ui.ShellWord(`/c\ `), "--path "+ui.ShellWord("/!key"))
-		for _, path := range []string{"/ab", "/c", "/up/other"} {
-			w.keeps(path)
-		}
-		for _, path := range []string{`/a\b`, "/c ", "/!key", "/up/key"} {
+		w.says(2, w.forgetWith("--pattern", "/old/*", "--path", "!/old/id"))
+		for _, path := range paths {
 			w.keeps(path, path)
 		}
 	})
 	t.Run("what can mean only one thing", func(t *testing.T) {
 		w := newWorld(t, "paths")
-		for _, path := range []string{"/stays", "/scan[1].pdf", "/a[b", "/#1", "/up/x.log", "/up/up", "/old[1]", "/old1"} {
+		for _, path := range []string{"/key", "/old/key", "/scan[1].pdf", "/a[b", "/#1", "/!x", "/up/x.log", "/up/up"} {
 			w.putText(path, path)
 		}
-		w.do("rm", "/old[1]")
-		w.says(2, w.forgetWith("--path", "/old[1]"), "both") // the history still has it
-		w.do("forget", "--path", "/scan[1].pdf", "--path", "/a[b", "--path", "#1", "--path", "*.log", "--path", "up")
-		for _, path := range []string{"/scan[1].pdf", "/a[b", "/#1", "/up/x.log", "/up/up"} {
+		w.do("forget", "--path", "/key", "--path", "/scan[1].pdf", "--path", "/a[b", "--path", "#1", "--path", "!x", "--path", "./up/")
+		for _, path := range []string{"/key", "/scan[1].pdf", "/a[b", "/#1", "/!x", "/up/x.log", "/up/up"} {
 			w.keeps(path)
 		}
-		w.keeps("/old1", "/old1")
+		w.keeps("/old/key", "/old/key")
 	})
 }

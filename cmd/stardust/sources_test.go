@@ -1,12 +1,14 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -22,6 +24,7 @@ func (w *world) offersNoEnd(said string) {
 func (w *world) refill(folder string, content files) string {
 	path := filepath.Join(w.dir, folder)
 	w.must(os.RemoveAll(path))
+	w.must(os.MkdirAll(filepath.Dir(path), 0o700))
 	w.must(os.Rename(w.local(content), path))
 	return path
 }
@@ -50,7 +53,7 @@ func TestEachRecurringSourceKeepsItsBackups(t *testing.T) {
 			w.keeps("/shop", "3", "4")
 			w.keeps("/blog", "3", "4", "5")
 		},
-		"weekday snapshots are told of --series, and their old series idle": func(w *world) {
+		"weekday snapshots are no pile, and their old series idle": func(w *world) {
 			night := func(n int, flags ...string) string {
 				w.pass(aDay)
 				w.do("import", append([]string{w.refill(fmt.Sprint("day", n%7), files{"f": fmt.Sprint(n)}), "--delete"}, flags...)...)
@@ -60,10 +63,8 @@ func TestEachRecurringSourceKeepsItsBackups(t *testing.T) {
 				w.offersNoEnd(night(n))
 			}
 			w.keeps("/f", "7", "8", "9", "10", "11", "12", "13")
-			w.says(0, w.forgetWith("--keep-last", "1"), "7 folders take turns in /", "--series NAME")
-			if said := night(14, "--series", "home"); strings.Contains(said, "take turns") {
-				w.Errorf("forget advises a name to a job that has one: %s", said)
-			}
+			night(14, "--series", "home")
+			w.keeps("/f", "7", "8", "9", "10", "11", "12", "13", "14")
 			w.pass(35 * aDay)
 			w.says(0, w.forgetWith("--keep-last", "1"), "series look idle", "--end-series")
 		},
@@ -71,11 +72,84 @@ func TestEachRecurringSourceKeepsItsBackups(t *testing.T) {
 			for night := range 6 {
 				w.do("import", w.refill(fmt.Sprint("home-", night), files{"f": ""}), "--into", "/", "--delete")
 			}
-			said := w.says(0, w.forgetWith("--keep-last", "1"), "SNAPSHOT /home --delete")
-			w.offersNoEnd(said)
-			if strings.Contains(said, "--series") {
-				w.Errorf("forget advises a name, with which no file expires: %s", said)
+			w.offersNoEnd(w.says(0, w.forgetWith("--keep-last", "1"), "SNAPSHOT /home --delete --series"))
+		},
+		"a folder's only backup stays beside another's nights, also when those get a name": func(w *world) {
+			w.do("import", w.refill("Documents", files{"f": "thesis"}), "--delete")
+			for night, flags := range [][]string{nil, nil, nil, {"--series", "pictures"}, {"--series", "pictures"}} {
+				w.do("import", append([]string{w.refill("Pictures", files{"f": fmt.Sprint(night)}), "--delete"}, flags...)...)
+				w.do("forget", "--keep-last", "1")
 			}
+			w.keeps("/f", "thesis", "2", "4")
+		},
+		"dated snapshots pile up until a name adopts them": func(w *world) {
+			night := func(n int, flags ...string) {
+				w.do("import", append([]string{w.refill(fmt.Sprint("snapshot-", n), files{"f": fmt.Sprint(n)}), "/snap", "--delete"}, flags...)...)
+			}
+			for n := range 7 {
+				night(n)
+				w.says(0, w.forgetWith("--keep-last", "2"))
+			}
+			night(7)
+			w.crowd(3)
+			w.says(0, w.forgetWith("--keep-last", "2", "--dry-run"), "--series NAME")
+			w.says(0, w.forgetWith("--keep-last", "9", "--in", "/crowd"))
+			w.says(1, w.forgetWith("--keep-last", "2", "--quiet", "--compact"), "8 imports into /snap", "--series NAME", "Forgot 1 ", "The file took")
+			w.keeps("/snap/f", "0", "1", "2", "3", "4", "5", "6", "7")
+
+			night(8, "--series", "home")
+			night(9, "--series", "home")
+			w.says(0, w.forgetWith("--keep-last", "9"), "named home (last 9): 9 of 10")
+			w.says(0, w.forgetWith("--keep-last", "1", "--revision", fmt.Sprint(w.latest()-1)))
+			w.keeps("/snap/f", "7", "9") // the crowd's last backup has the seventh
+		},
+		"a name that is in use adopts nothing, and a tag settles a pile": func(w *world) {
+			w.importText("/", "named 0", "--series", "job")
+			want := []string{}
+			for n := range 8 {
+				want = append(want, fmt.Sprint(n))
+				w.do("import", w.refill(fmt.Sprint("folder", n), files{"f": fmt.Sprint(n)}), "--delete")
+			}
+			last := w.latest()
+			w.importText("/", "named 1", "--series", "job")
+			for range 2 {
+				w.says(1, w.forgetWith("--keep-last", "1"), "8 imports into /")
+			}
+			w.do("tag", "kept", "--at", fmt.Sprint(last))
+			w.says(0, w.forgetWith("--keep-last", "1"))
+			w.keeps("/f", append(want, "named 1")...)
+		},
+		"many folders that have run again are no pile": func(w *world) {
+			for night := range 2 {
+				for n := range 9 {
+					w.do("import", w.refill(fmt.Sprint("folder", n), files{fmt.Sprint("f", n): fmt.Sprint(night)}))
+				}
+			}
+			for range 2 {
+				w.says(0, w.forgetWith("--keep-last", "1"))
+			}
+		},
+		"a purge of a source's name joins no series": func(w *world) {
+			w.do("import", w.refill("a", files{"f": "only", "a": "1", "b": "2"}), "--delete")
+			w.do("import", w.refill("b", files{"f": "first"}), "--delete")
+			w.do("forget", "--path", "/a", "--path", "/b")
+			w.do("import", w.refill("b", files{"f": "second"}), "--delete")
+			w.do("forget", "--keep-last", "1")
+			w.keeps("/f", "only", "second")
+		},
+		"runs without a file system join the first series of their source": func(w *world) {
+			for _, old := range [][]string{{"0", w.dir + "/job"}, {"1", w.dir + "/job"}, {"other", w.dir + "/other"}} {
+				options := &stardust.RunOptions{Command: "import", Sources: old[1:], Destinations: []string{"/"}}
+				w.must(w.db.Run(w.Context(), options, func(ctx context.Context) error {
+					_, err := w.db.Tree().WithContext(ctx).WriteFile("/f", []byte(old[0]), nil)
+					return err
+				}))
+			}
+			w.do("import", w.refill("job", files{"f": "2"}), "--delete")
+			w.do("forget", "--keep-last", "2")
+			w.keeps("/f", "1", "other", "2")
+			w.do("forget", "--keep-last", "1")
+			w.keeps("/f", "other", "2")
 		},
 	} {
 		t.Run(name, func(t *testing.T) { test(newWorld(t, name)) })

@@ -73,7 +73,7 @@ func TestNothingCachedOutlastsAnotherWritersCommit(t *testing.T) {
 			kit.Must(f.t, err)
 		}, "d/a 3 600\n" + b + link},
 		"purge": {"", func(f *fixture) {
-			_, err := f.db.Purge(f.t.Context(), []string{"/d/sub"}, nil)
+			_, err := kit.Purged(f.db.Purge(f.t.Context(), []string{"/d/sub"}, nil))
 			kit.Must(f.t, err)
 		}, a + link},
 		"exclusive batch": {"", func(f *fixture) {

@@ -325,7 +325,7 @@ func TestADirectorysTimeMovesWithAnotherWriter(t *testing.T) {
 	}
 	for directory, change := range map[string]func(){
 		".": func() { f.putWith("top", "1", "{}") },
-		"d": func() { must(f.db.Erase(t.Context(), "d/a", nil)) },
+		"d": func() { must(kit.Purged(f.db.Erase(t.Context(), "d/a", nil))) },
 	} {
 		before := f.sh("stat -c %y " + directory)
 		change()

@@ -27,7 +27,7 @@ func (r *replayer) restoreForgottenBackup(ctx context.Context, s *backups.Commit
 	if err := r.findEditsAfter(ctx, s); err != nil {
 		return err
 	}
-	stamp := replayStamp(s, rand.Text()[:16], "what a forgotten backup has changed")
+	stamp := replayStamp(rand.Text()[:16], "what a forgotten backup has changed")
 	err := r.restorer.Restore(ctx, s, backups.Stamps{Part: stamp, Last: func(bool) *commit.ReplayMetadata { return stamp }, Back: stamp})
 	if reads.IsForgotten(err) { // the edits report which content has expired
 		return nil

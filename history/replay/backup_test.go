@@ -19,6 +19,7 @@ import (
 
 func backUp(t *testing.T, db *stardust.DB, disk fstest.MapFS, night int, options stardust.ImportOptions) {
 	t.Helper()
+	options.Guards.AllowEmpty = true
 	options.Delete, options.Time = true, time.Unix(int64(night)*86400, 0)
 	disk["diary"] = &fstest.MapFile{Data: fmt.Append(nil, night)}
 	for _, file := range disk {

@@ -21,6 +21,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history"
 	"github.com/stardustdb/stardust/history/replay"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -83,7 +84,7 @@ func do(db *stardust.DB, step string) error {
 	case words[0] == "forget":
 		_, err = db.Forget(context.Background(), &stardust.ForgetOptions{KeepLast: 1})
 	case words[0] == "purge":
-		_, err = db.Purge(context.Background(), []string{"/" + words[1]}, nil)
+		_, err = kit.Purged(db.Purge(context.Background(), []string{"/" + words[1]}, nil))
 	case err != nil:
 	case words[0] == "mv":
 		var parent stardust.Record
@@ -294,7 +295,7 @@ func TestWithoutABaseNothingIsReplayed(t *testing.T) {
 func TestAPurgeIsRepeatedInAllHistory(t *testing.T) {
 	const odd = `a[1]*?\x`
 	ours, theirs, common := diverged(t, "put "+odd+" 0; put a1 0; put past 0; put f 0; rm past; put f 1")
-	must(ours.Purge(t.Context(), []string{"/past", `/a\[*`}, nil))
+	must(kit.Purged(ours.Purge(t.Context(), []string{"/past", `/a\[*`}, nil)))
 	play(t, theirs, "put m 1")
 	report := must(replay.Commits(t.Context(), ours, theirs, common))
 	if want := []string{"/" + odd, "/past"}; !slices.Equal(report.Purged, want) {
@@ -336,7 +337,7 @@ func TestAPurgeNamesConflictCopies(t *testing.T) {
 	play(t, ours, "put d/f 1")
 	play(t, theirs, "put d/f 2")
 	want := must(replay.Commits(t.Context(), ours, theirs, common)).Conflicts[0].KeptAs
-	got := must(theirs.Purge(t.Context(), []string{"/d/f"}, nil)).Namesakes
+	got := must(kit.Purged(theirs.Purge(t.Context(), []string{"/d/f"}, nil))).Namesakes
 	if !slices.Equal(got, []string{want}) {
 		t.Errorf("%q, want %s", got, want)
 	}
@@ -358,11 +359,11 @@ func TestRunsKeepTheirMessagesTimesAndTags(t *testing.T) {
 	}
 	must(replay.Commits(t.Context(), ours, theirs, common))
 	runs, tagged := must(theirs.FinishedRuns()), must(theirs.TagRevision("one"))
-	if len(runs) != 1 || runs[0].Revision != tagged || !runs[0].Time.Equal(must(ours.FinishedRuns())[0].Time) {
+	if len(runs) != 1 || runs[0].Revision != tagged {
 		t.Fatalf("the finished runs are %v, and the tag is of %d", runs, tagged)
 	}
 	for last := range theirs.Transactions(tagged) {
-		if run := last.Run(); last.Message() != "night one" || run.Command != "import" || run.Sources[0] != "/home" || run.Destinations[0] != "/d" {
+		if run := last.Run(); !last.Time.Equal(must(ours.FinishedRuns())[0].Time) || last.Message() != "night one" || run.Command != "import" || run.Sources[0] != "/home" || run.Destinations[0] != "/d" {
 			t.Errorf("%q, %+v", last.Message(), run)
 		}
 		break

@@ -4,71 +4,63 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
-	"slices"
 
 	"github.com/stardustdb/stardust/internal/base/ignore"
 	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
 
-// Guards decide what becomes of a deletion that looks like a mistake. Each guard is known by the
-// code of its error.
+// Guards refuse a deletion that looks like a mistake. Each guard is known by the code of its error.
 type Guards struct {
 	// Op is the operation that the errors name.
 	Op string
-	// Refuse lists the guards that refuse. The others call Warn, which may be nil.
-	Refuse []string
-	Warn   func(error)
 	// AllowEmpty turns the guard against an empty source off.
 	AllowEmpty bool
 }
 
 // GuardCodes returns the code of every guard.
 func GuardCodes() []string {
-	return []string{
-		status.CodeEmptySource, status.CodeOtherHost, status.CodeSharedDirectory, status.CodeOtherSource,
-		status.CodeUnfinishedRun, status.CodeOwnDirectory,
-	}
+	return []string{status.CodeEmptySource, status.CodeOtherHost, status.CodeSharedDirectory, status.CodeUnfinishedRun, status.CodeOwnDirectory}
 }
 
-// Refuses reports whether a guard refuses.
-func (g *Guards) Refuses(code string) bool { return slices.Contains(g.Refuse, code) }
-
-// Object returns a guard's objection if it refuses. Otherwise it warns, and returns nil.
+// Object returns a guard's objection.
 func (g *Guards) Object(code, format string, args ...any) error {
-	objection := &status.Error{Status: status.Conflict, Op: g.Op, Code: code, Message: fmt.Sprintf(format, args...)}
-	if g.Refuses(code) {
-		return objection
-	}
-	if g.Warn != nil {
-		g.Warn(objection)
-	}
-	return nil
+	return &status.Error{Status: status.Conflict, Op: g.Op, Code: code, Message: fmt.Sprintf(format, args...)}
 }
 
 // ObjectToEmpty is Object for a source without files. like names the mistake that it looks like.
 func (g *Guards) ObjectToEmpty(source, like string) error {
-	outcome := "every file is removed"
-	if g.Refuses(status.CodeEmptySource) {
-		outcome = "nothing was removed"
-	}
-	return g.Object(status.CodeEmptySource, "%s: is empty, like %s; %s. It has no file that is not excluded", source, like, outcome)
+	return g.Object(status.CodeEmptySource, "%s: is empty, like %s; nothing was removed. It has no file that is not excluded", source, like)
 }
 
-// NewRules parses the gitignore patterns of a transfer to or from a local directory. The rules also
-// leave out those of the database's own directories that lie beneath it.
-func NewRules(patterns []string, local string, own []string) (*ignore.Rules, error) {
+// NewRules parses the gitignore patterns of a transfer to or from a local directory, which may be empty. stored, if not nil,
+// knows what the tree has there. The rules also leave out those of the database's own directories that lie beneath it.
+func NewRules(patterns []string, local string, stored ignore.Exists, own []string) (*ignore.Rules, error) {
+	return ParseRules(Lines(patterns, local, stored, own))
+}
+
+// Lines returns the lines that [NewRules] parses.
+func Lines(patterns []string, local string, stored ignore.Exists, own []string) (lines []string) {
+	exists := func(path string) bool { return ignore.In(local)(path) || stored != nil && stored(path) }
+	for _, pattern := range patterns {
+		lines = append(lines, ignore.AsSpelled(pattern, exists)...)
+	}
+	return append(lines, patternsFor(local, own)...)
+}
+
+// ParseRules parses the result of [Lines].
+func ParseRules(lines []string) (*ignore.Rules, error) {
 	rules := new(ignore.Rules)
-	for i, pattern := range slices.Concat(patterns, PatternsFor(local, own)) {
-		if err := rules.Add(pattern); err != nil {
-			return nil, &status.Error{Status: status.InvalidArgument, Message: fmt.Sprintf("Exclude[%d]: %v", i, err)}
+	for _, line := range lines {
+		if err := rules.Add(line); err != nil {
+			return nil, &status.Error{Status: status.InvalidArgument, Message: fmt.Sprintf("Exclude: %v", err)}
 		}
 	}
 	return rules, nil
 }
 
-// PatternsFor returns a pattern for each directory that lies beneath a local one, which may be empty.
-func PatternsFor(top string, dirs []string) (lines []string) {
+// patternsFor returns a pattern for each directory that lies beneath a local one, which may be empty.
+func patternsFor(top string, dirs []string) (lines []string) {
 	for _, dir := range dirs {
 		below, err := filepath.Rel(localfs.Resolved(top), localfs.Resolved(dir))
 		if err == nil && top != "" && below != "." && filepath.IsLocal(below) {

@@ -569,7 +569,7 @@ class Database(Writable):
         """Drops for good the revisions that no rule keeps, and the content that only they had. `compact` then frees the space.
 
         The latest revision and tagged ones always stay. The rules count runs: a run is one commit, or all commits of one import.
-        They apply to each series by itself, such as the imports into one directory. A count of -1 keeps all.
+        They apply to each series by itself, such as the imports of one folder into one directory. A count of -1 keeps all.
 
         Args:
             keep_last: Keeps so many of the newest runs.
@@ -589,6 +589,8 @@ class Database(Writable):
 
         Raises:
             ValueError: There is no rule.
+            Error: With the code "incomplete" and the report, after the work is done, if a directory has more than seven series
+                of one run, which cannot expire. Give its imports the option "series".
         """
         options = _without_none(
             keepLast=keep_last, keepHourly=keep_hourly, keepDaily=keep_daily, keepWeekly=keep_weekly,
@@ -626,7 +628,8 @@ class Database(Writable):
     def erase(self, path: Path, *, missing_ok: bool = False, dry_run: bool = False, compact: bool = True) -> Erased:
         """Removes a file or directory from every revision, and its bytes from the database's file. That cannot be undone.
 
-        The result's "stays" says what is left, and why.
+        The result's "stays" says what is left, and why. If data stays in another file, the erase does the rest, and then raises
+        an `Error` with the code "incomplete" and that result as its report.
 
         Args:
             path: It is taken literally, without wildcards. It may have been removed already.
@@ -745,16 +748,20 @@ class Database(Writable):
             into: A directory's path, which is made if it is missing, or its entity. The default is the root.
             options: A dict. "exclude" has patterns as in gitignore. "delete" removes what the source lacks,
                 and "deleteExcluded" also what is excluded. "allowEmpty" says that a source without files is no mistake.
-                "strict" refuses every deletion that looks like a mistake, and False only adds it to the report's "warnings".
-                "workers" is the number of files at a time, and "host" names this machine.
+                "strict" also refuses a directory that another host imports into, which is otherwise listed in the report's "warnings".
+                "workers" is the number of files at a time, and "host" names this machine. "series" names the job, so that
+                its backups can expire although its path or host changes.
             progress: Is called with a `Progress` now and then. It stops the call by returning False, or by raising.
             problem: Is called with a path, whether that was only skipped, and the Error. It can stop the call too.
             cancel: Stops the call from another thread.
 
         Returns:
             The numbers of "directories", "files" and "bytes", and of the files "created", "updated", "unchanged", "skipped" and "failed".
-            "moved", "removed" and "excluded" are there unless they are 0. A file that cannot be read raises nothing:
-            "problems" has the first 1000, each with "path", "error" and "skipped".
+            "moved", "removed" and "excluded" are there unless they are 0.
+            "problems" has the first 1000 that failed or were skipped, each with "path", "error" and "skipped".
+
+        Raises:
+            Error: With the code "incomplete" and the report, if a file has failed. All others are stored.
         """
         source = local_path(path)
         watch = self._watch(progress, problem, cancel)

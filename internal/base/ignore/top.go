@@ -6,10 +6,8 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/stardustdb/stardust/internal/base/parse"
 )
@@ -42,22 +40,15 @@ type Top struct {
 // line, unlike one from a file, may also start at the working directory or at Path.
 //
 // Where the line names something as it stands, it keeps that meaning. The error is a doubt: the line
-// cannot match, has two readings, or is not well formed. The patterns are valid all the same, and
-// are then what git makes of the line.
+// cannot match, or has two readings. The patterns are then what git makes of the line. [CheckLine] has further doubts.
 func (t *Top) Patterns(line string, typed bool) (patterns []string, doubt error) {
 	if typed {
 		line = filepath.ToSlash(line) // on Windows, where no name has a backslash
-	}
-	if err := new(Rules).Add(line); err != nil {
-		return nil, err
 	}
 	text := trimSpaces(line)
 	body, negated := strings.CutPrefix(text, "!")
 	if body == "" || text[0] == '#' {
 		return []string{line}, nil
-	}
-	if strings.Contains(body, `\`) && regexp.MustCompile(`(^|[^\\])(\\\\)*\\[\pL\d]`).MatchString(body) {
-		return []string{line}, fmt.Errorf("pattern %s: its backslash %w", text, &parse.AmbiguousError{One: "a separator (write /)", Other: `itself (write \\)`})
 	}
 	if t.Home == "" && strings.HasPrefix(body, "~/") {
 		return []string{line}, fmt.Errorf("pattern %s: this user has no home, so ~ is taken for a name; write the full path", text)
@@ -73,10 +64,14 @@ func (t *Top) Patterns(line string, typed bool) (patterns []string, doubt error)
 	case !negated && t.isAmbiguous(body):
 		return patterns, fmt.Errorf("pattern %s: excludes %s, since %w (write .%s to say so)", text, filepath.Join(t.Dir, body), ErrAnchored, body)
 	}
-	if !typed && !utf8.ValidString(body) {
-		doubt = fmt.Errorf("pattern %q: is not UTF-8, so it matches only names that are not; save the file as UTF-8, or write ? for such a byte", text)
-	}
-	return patterns, doubt
+	return patterns, nil
+}
+
+// Has reports whether a line spells a path that exists, as a local path or below the top.
+func (t *Top) Has(line string) bool {
+	full, _ := t.fullPath(line, true)
+	_, err := os.Lstat(filepath.FromSlash(full))
+	return err == nil || In(t.Dir)(line) || t.Stored != nil && t.Stored(line)
 }
 
 // Literal returns a path with its wildcards escaped.

@@ -80,7 +80,7 @@ func TestAPatternThatReadsWellKeepsItsMeaning(t *testing.T) {
 func TestAPatternThatCannotBeMeantIsDoubted(t *testing.T) {
 	top := newTop(t, "a", "ann/a")
 	for line, want := range map[string]string{
-		"./ann/a": "(write /[a]) or " + top.Dir + "/ann/a (write /[a]nn/a)", top.Dir: "is all of", "../x": "is outside", `docs\secret`: "write /", "a[": "not well formed",
+		"./ann/a": "(write /[a]) or " + top.Dir + "/ann/a (write /[a]nn/a)", top.Dir: "is all of", "../x": "is outside",
 	} {
 		if got, err := top.Patterns(line, true); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s became %q, %v; want %s", line, got, err, want)

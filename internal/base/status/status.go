@@ -69,11 +69,13 @@ const (
 	CodeEmptySource     = "empty_source"
 	CodeOtherHost       = "other_host"
 	CodeSharedDirectory = "shared_directory"
-	CodeOtherSource     = "other_source"
 	CodeUnfinishedRun   = "unfinished_run"
 	CodeOwnDirectory    = "own_directory"
 	CodeNewerFormat     = "newer_format"
 )
+
+// CodeIncomplete says that a call has done all that it could, and that its report lists the rest.
+const CodeIncomplete = "incomplete"
 
 // CodeUnknownOutcome says that a write may or may not have been made.
 const CodeUnknownOutcome = "unknown_outcome"

@@ -105,7 +105,7 @@ func (q *Queue) propose(r *request) (*Proposal, error) {
 		err = p.run(&r.Write)
 		p.applyReplayMetadata(r.ctx)
 		if err == nil && r.run != nil {
-			proposal.Time, err = r.run.time, r.run.annotate(r, p, p.tx.AddedBytes())
+			proposal.Time, err = r.run.commitTime(), r.run.annotate(r, p, p.tx.AddedBytes())
 		}
 		p.annotateOrigin(r.ctx)
 		proposal.First, proposal.Next, proposal.Facts = last+1, p.nextID, p.facts

@@ -511,7 +511,7 @@ func (q *Queue) write(group []*request) (appended bool, err error) {
 				if err := r.run.annotate(r, p, tx.AddedBytes()-bytes); err != nil {
 					return err
 				}
-				at = cmp.Or(r.run.time, now)
+				at = cmp.Or(r.run.commitTime(), now)
 			}
 			if len(p.facts) == 0 {
 				needsFreshState = needsFreshState || !r.Local

@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -13,6 +14,8 @@ import (
 
 	"github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/internal/base/ignore"
+	"github.com/stardustdb/stardust/internal/base/treepath"
+	"github.com/stardustdb/stardust/internal/db/retain"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
@@ -21,7 +24,6 @@ import (
 // changes the tree and whose context carries the run. All methods may be called concurrently.
 type Run struct {
 	queue *Queue
-	time  time.Time // the time of the run's commits; zero means now
 	// restoredRunNames lists the run annotations of the destinations that this run restores completely; see
 	// tree.WithRestored.
 	restoredRunNames []string
@@ -31,6 +33,7 @@ type Run struct {
 	pendingCounts        map[*request]tree.RunCounts // the counts that the writes in progress will add
 	isAddOnlyDestination func(string) bool           // the function given to SetAddOnlyDestinations, or nil
 	excluded             ignore.Exclusions           // what the run's imports have left alone
+	sources              map[string]string           // by destination, the local path that its origin stands for
 	// unchangedPuts lists, in its Files field, the paths to which a stepwise run has put the content that they
 	// already had.
 	unchangedPuts tree.RunInfo
@@ -42,10 +45,13 @@ type Run struct {
 type runKey struct{}
 
 // NewRun starts a run, and returns a context whose writes are part of the run. info describes the run. Its ID and
-// counts are filled in automatically. If at is not zero, it is used as the time of the run's commits.
-func (q *Queue) NewRun(ctx context.Context, info tree.RunInfo, at time.Time) (context.Context, *Run) {
+// counts are filled in automatically.
+func (q *Queue) NewRun(ctx context.Context, info tree.RunInfo) (context.Context, *Run) {
 	info.ID = rand.Text()[:12]
-	r := &Run{queue: q, time: at, restoredRunNames: tree.RestoredRunNames(ctx), info: info, pendingCounts: make(map[*request]tree.RunCounts)}
+	if !info.Date.IsZero() {
+		info.Date = clampTime(info.Date)
+	}
+	r := &Run{queue: q, restoredRunNames: tree.RestoredRunNames(ctx), info: info, pendingCounts: make(map[*request]tree.RunCounts)}
 	r.unchangedPuts.Stepwise, r.excluded = info.Stepwise, make(ignore.Exclusions)
 	return context.WithValue(ctx, runKey{}, r), r
 }
@@ -71,6 +77,62 @@ func (r *Run) SetAddOnlyDestinations(destinations func(path string) bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.isAddOnlyDestination = destinations
+}
+
+// RecordSource records that the run imports a local path, which may be empty, to a path of the tree. uuid is that of
+// its file system, or empty. Where one destination has several sources, the directory above them all is its origin.
+func (r *Run) RecordSource(path, local, uuid string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	var destination string
+	for _, top := range r.info.Destinations { // they are sorted, so the innermost comes last
+		if treepath.Within(path, top) {
+			destination = top
+		}
+	}
+	if destination == "" {
+		return
+	}
+	if r.sources == nil {
+		r.sources, r.info.Origins = make(map[string]string), make(map[retain.Key]retain.Origin)
+	}
+	key := retain.PathKey(destination)
+	if other, found := r.sources[destination]; found {
+		local = commonDirectory(local, other)
+		if uuid != r.info.Origins[key].FileSystem {
+			uuid = ""
+		}
+	}
+	r.sources[destination] = local
+	r.info.Origins[key] = retain.Origin{Source: retain.PathKey(local), FileSystem: cmp.Or(uuid, retain.NoUUID)}
+}
+
+// commonDirectory returns the innermost local path that is at or above two others.
+func commonDirectory(a, b string) string {
+	for a != b {
+		if len(a) < len(b) {
+			a, b = b, a
+		}
+		if filepath.Dir(a) == a || b == "" {
+			return ""
+		}
+		a = filepath.Dir(a)
+	}
+	return a
+}
+
+// RecordReplay gives the run the origins and the date of the one that it replays. It is called before the first write.
+func (r *Run) RecordReplay(original *tree.RunInfo) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.info.Origins, r.info.Date, r.info.IsReplayed = original.Origins, original.Date, original.IsReplayed
+}
+
+// commitTime returns the time of the run's commits, or zero for the present.
+func (r *Run) commitTime() time.Time {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.info.CommitTime()
 }
 
 // RecordExclusions records what one of the run's imports has left alone. The commit that finishes the run stores that.
@@ -221,6 +283,11 @@ func (r *Run) annotate(w *request, p *Plan, bytes int64) error {
 		addCounts(&info.RunCounts, counts)
 	}
 	info.Finished = w.finishesRun
+	if !info.Finished {
+		info.Origins = nil
+	} else if err := info.MarkFirstDestinations(&p.tx.View); err != nil {
+		return err
+	}
 	for i, name := range info.Attributes() {
 		info.Adds = r.isAddOnlyAt(i)
 		if info.Finished && i < len(info.Destinations) {

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/base/localname"
 	"github.com/stardustdb/stardust/internal/db/retain"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
@@ -39,7 +38,6 @@ func (e *Engine) ImportJobs(ctx context.Context, host, name string) (jobs []impo
 		if name != "" && series == name {
 			job.Host = host
 		}
-		job.Name = series
 		job.Path = transfer.LocalForm(path)
 		jobs = append(jobs, job)
 	}
@@ -56,7 +54,7 @@ func (e *Engine) ImportJobs(ctx context.Context, host, name string) (jobs []impo
 		}
 		imports, err := tree.LastImports(view, rows)
 		for _, one := range imports {
-			add(importer.Job{Host: one.Host, Newest: one.Revision, Deletes: !one.Adds, Source: localname.Unescape(one.Source)}, one.Series, one.Path)
+			add(importer.Job{Host: one.Host, Newest: one.Revision, Deletes: !one.Adds}, one.Series, one.Path)
 		}
 		return cmp.Or(errSeries, err)
 	})

@@ -3,8 +3,8 @@ package replica
 import (
 	"context"
 
-	"github.com/stardustdb/stardust/internal/base/ignore"
 	"github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
@@ -22,12 +22,13 @@ func (d *DB) CommitStamp(ctx context.Context) (revision int64, err error) {
 	return revision, err
 }
 
-// DescribeImport is [commit.Run.SetAddOnlyDestinations] and [commit.Run.RecordExclusions] for the run that ctx carries, if
-// there is one.
-func (d *DB) DescribeImport(ctx context.Context, addOnly func(path string) bool, excluded ignore.Exclusions) {
+// DescribeReplay tells the run that ctx carries, if there is one, about the run that it replays: see
+// [commit.Run.RecordReplay], [commit.Run.SetAddOnlyDestinations] and [commit.Run.RecordExclusions].
+func (d *DB) DescribeReplay(ctx context.Context, original *tree.RunInfo, addOnly func(path string) bool) {
 	run := d.parts.Queue.RunOf(ctx)
 	if run != nil {
+		run.RecordReplay(original)
 		run.SetAddOnlyDestinations(addOnly)
-		run.RecordExclusions(excluded)
+		run.RecordExclusions(original.Excluded)
 	}
 }

@@ -43,8 +43,10 @@ func (p Policy) counts() []countRule {
 	}
 }
 
-// count applies the rules with a number to some runs.
+// count applies the rules with a number to some runs, which are in the order of their commits. A clock may have
+// gone back, so it counts both in that order and in the order of their times.
 func (d *decider) count(policy Policy, runs []entry) {
+	d.countSorted(policy, runs)
 	runs = byTime(runs)
 	d.countSorted(policy, runs)
 	// Runs that a wrong clock has dated ahead must not use up the room of today's.
@@ -70,8 +72,7 @@ func (d *decider) countSorted(policy Policy, runs []entry) {
 	}
 }
 
-// newest returns the runs that the rule keeps, the newest first. They are given in the order
-// of their times.
+// newest returns the runs that the rule keeps, the newest first. They are given with the oldest first.
 func (r countRule) newest(runs []entry, zone *time.Location) (kept []entry) {
 	last := ""
 	for _, run := range slices.Backward(runs) {

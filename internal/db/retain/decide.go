@@ -13,8 +13,8 @@ type History struct {
 	Commits []Commit
 	// Replaced has, by path, what the first readable puts replaced.
 	Replaced map[string]Replaced
-	// PutBefore is that of the last Decision that was carried out.
-	PutBefore []Key
+	// RanBefore is that of the last Decision that was carried out.
+	RanBefore []Key
 	// Skimmed says that Commits lacks some of the window, which have no run.
 	Skimmed bool
 }
@@ -35,6 +35,14 @@ type Commit struct {
 	Run *Run
 }
 
+// Date returns the time by which the rules count a commit.
+func (c *Commit) Date() time.Time {
+	if c.Run != nil && !c.Run.Date.IsZero() {
+		return c.Run.Date
+	}
+	return c.Time
+}
+
 // Run is what a commit says about the run that it is part of.
 type Run struct {
 	ID string
@@ -48,10 +56,11 @@ type Run struct {
 	Host  string
 	// Destinations are the directories that it imports into, and Files the paths that it puts to.
 	Destinations, Files []string
-	// Source is where its files come from. It is empty unless the run has one source and one destination.
-	Source string
-	// Adds says that the run leaves in that destination what the source lacks.
-	Adds bool
+	// Sources are the local paths that it imports, for display. Origins tell its series apart, by the [PathKey] of the destination.
+	Sources []string
+	Origins map[Key]Origin
+	// Date, if not zero, is the time that the user has given the run, or its time before a replay committed it again.
+	Date time.Time
 }
 
 // Pin keeps the revisions from First to Last, whatever the rules say. An id that is no commit's
@@ -97,13 +106,13 @@ type Decision struct {
 	Held int
 	// Overridden has the reasons of the pins that Request.Drop has overridden, each once.
 	Overridden []string
-	// Ended has what to add to Run.Ended, by the id of the run. It and PutBefore must be stored when
-	// the decision is carried out.
-	Ended map[string][]Key
-	// PutBefore has the jobs of which a single put or import is a series, since there was another.
-	PutBefore []Key
-	// LonePuts has the paths that were put to only once, as far as the history tells.
-	LonePuts LonePuts
+	// Ended has what to add to Run.Ended, and Origins the new values of Run.Origins, each by the id of the run.
+	// They and RanBefore must be stored when the decision is carried out.
+	Ended   map[string][]Key
+	Origins map[string]map[Key]Origin
+	// RanBefore has the jobs that have made more runs than may be readable.
+	RanBefore []Key
+	Piles     []Pile
 }
 
 // RefusedError says that a revision of Request.Drop cannot go.
@@ -152,8 +161,8 @@ func Decide(history History, request Request) (Decision, error) {
 	d.keepUnchanged()
 	d.keepForUndo()
 	d.decision.Series = d.describe(series)
-	d.decision.PutBefore = d.nextPutBefore(jobs, series)
-	d.decision.LonePuts = d.findLonePuts(jobs, series)
+	d.decision.RanBefore = d.nextRanBefore(jobs, series)
+	d.decision.Piles = d.findPiles(series)
 	return d.decision, nil
 }
 
@@ -164,19 +173,22 @@ type decider struct {
 	endsRun    []bool // by commit
 	keptAnyway []bool // by commit: it would stay without any series
 	dropped    []bool // by commit: Request.Drop has taken it
-	putBefore  map[Key]bool
+	ranBefore  map[Key]bool
 	ending     map[job]bool
 	decision   Decision
 }
 
 func newDecider(history History, request Request) *decider {
-	d := &decider{History: history, Request: request, endsRun: findRunEnds(history.Commits), putBefore: make(map[Key]bool)}
+	d := &decider{History: history, Request: request, endsRun: findRunEnds(history.Commits), ranBefore: make(map[Key]bool)}
 	d.keptAnyway = make([]bool, len(history.Commits))
 	d.dropped = make([]bool, len(history.Commits))
 	d.decision.Reasons = make([][]string, len(history.Commits))
-	for _, key := range history.PutBefore {
-		d.putBefore[key] = true
+	for _, key := range history.RanBefore {
+		d.ranBefore[key] = true
 	}
+	d.Commits, d.decision.Origins = slices.Clone(d.Commits), make(map[string]map[Key]Origin)
+	d.joinUnrecorded()
+	d.adoptPiles()
 	return d
 }
 
@@ -188,7 +200,7 @@ func (d *decider) findKeptAnyway() {
 	}
 }
 
-func (d *decider) entry(index int) entry { return entry{index, d.Commits[index].Time} }
+func (d *decider) entry(index int) entry { return entry{index, d.Commits[index].Date()} }
 
 func (d *decider) stays(index int) bool { return d.decision.Reasons[index] != nil }
 

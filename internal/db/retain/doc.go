@@ -11,9 +11,8 @@
 //
 //   - A run is one command, however many commits it takes. A commit without a run is one by
 //     itself. A run is represented by its last commit, and only once it has finished.
-//   - A series is the runs of one job: those with one name, the imports with the same host and
-//     destination, or two or more puts to one path. Puts count by host, and again all together.
-//     Sources that take turns in one destination are series of their own too.
+//   - A series is the runs of one job: those with one name, the imports with the same host,
+//     [Origin] and destination, or two or more puts to one path. Puts count by host, and again all together.
 //   - A [Policy] says how much to keep. [Rules] are a general policy, and others that
 //     override it for some destinations. The commits under one policy are its scope.
 //   - A state is the tree after a commit. It is current until the next commit.
@@ -25,7 +24,8 @@
 //     until the owner ends that, whatever the tree holds and whatever else is forgotten.
 //  3. With a window, every state that was current at some moment of the window stays.
 //  4. A running process leaves a window of a day, unless the policy has its own.
-//  5. In doubt, a revision stays: no wrong clock takes the last good state.
+//  5. In doubt, a revision stays: no wrong clock takes the last good state. Where the order of the
+//     commits and their dates disagree, what either would keep stays.
 //
 // # Steps
 //

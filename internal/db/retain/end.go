@@ -34,8 +34,9 @@ func (d *decider) endSeries() error {
 	d.ending = make(map[job]bool)
 	for _, id := range d.End {
 		found := false
-		for j := range series {
-			if j.answersTo(id) {
+		for j, runs := range series {
+			withSource := j.id() + " from " + d.sourceOf(j, runs)
+			if j.answersTo(id) || j.kind == imports && (id == withSource || id == withSource+" on "+j.fileSystem) {
 				d.ending[j] = true
 				found = true
 			}
@@ -52,7 +53,7 @@ func (d *decider) endSeries() error {
 		for _, j := range commit.Run.jobs() {
 			if d.ending[j] || slices.ContainsFunc(d.End, j.answersTo) {
 				d.ending[j] = true
-				d.decision.Ended[commit.Run.ID] = append(d.decision.Ended[commit.Run.ID], j.key())
+				d.decision.Ended[commit.Run.ID] = append(d.decision.Ended[commit.Run.ID], j.endKey())
 			}
 		}
 	}

@@ -16,23 +16,23 @@ type jobKind byte
 
 // Keys are made of these values, and are stored.
 const (
-	importsOfHost   jobKind = 'i'
-	importsOfSource jobKind = 's' // those of a host's imports that have one source
-	namedRuns       jobKind = 'n'
-	putsOfHost      jobKind = 'p'
-	putsOfAll       jobKind = 'q' // from whichever host
+	imports    jobKind = 'i'
+	namedRuns  jobKind = 'n'
+	putsOfHost jobKind = 'p'
+	putsOfAll  jobKind = 'q' // from whichever host
 )
 
-// job tells series apart. A named one has neither a path nor a host.
+// job tells series apart. A named one has only its name, and only imports have a source and a file system.
 type job struct {
 	kind             jobKind
 	name, path, host string
-	source           string // only for importsOfSource
+	source           Key
+	fileSystem       string
 }
 
 func (j job) compare(other job) int {
 	return cmp.Or(cmp.Compare(j.name, other.name), cmp.Compare(j.path, other.path), cmp.Compare(j.host, other.host), cmp.Compare(j.kind, other.kind),
-		cmp.Compare(j.source, other.source))
+		cmp.Compare(j.source, other.source), cmp.Compare(j.fileSystem, other.fileSystem))
 }
 
 func (j job) puts() bool { return j.kind == putsOfHost || j.kind == putsOfAll }
@@ -40,67 +40,95 @@ func (j job) puts() bool { return j.kind == putsOfHost || j.kind == putsOfAll }
 // ofAllHosts returns the job of all puts to the same path.
 func (j job) ofAllHosts() job { return job{kind: putsOfAll, path: j.path} }
 
-// Key stands for a job where its path must not be stored, since that may have been erased.
+// withoutOrigin returns the job with only what all imports from the same host into the same path have in common.
+func (j job) withoutOrigin() job {
+	j.source, j.fileSystem = "", ""
+	return j
+}
+
+// unrecorded returns the jobs that the same imports would have had without a recorded file system, and without a known source too.
+func (j job) unrecorded() []job {
+	withSource := j
+	withSource.fileSystem = ""
+	return slices.Compact([]job{withSource, j.withoutOrigin()})
+}
+
+// Key stands for a job or a path where that must not be stored, since it may have been erased.
 type Key string
 
 func (j job) key() Key {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%c%s\x00%s\x00%s", j.kind, cmp.Or(j.name, j.source), j.path, j.host))
+	sum := sha256.Sum256(fmt.Appendf(nil, "%c%s\x00%s\x00%s", j.kind, j.name+string(j.source)+j.fileSystem, j.path, j.host))
 	return Key(fmt.Sprintf("%.8x", sum))
 }
 
-// id is what the owner calls the job: NAME, HOST:PATH or PATH. The id of a source's job ends with " from SOURCE".
+// endKey is what Run.Ended has once a run has left the job. A run has only one origin for each destination, so that plays no part.
+func (j job) endKey() Key { return j.withoutOrigin().key() }
+
+// id is what the owner calls the job: NAME, HOST:PATH or PATH. The jobs of several sources may share one.
 func (j job) id() string {
-	if j.kind == importsOfSource {
-		return j.ofAllSources().id() + " from " + j.source
-	}
 	if j.host != "" {
 		return j.host + ":" + j.path
 	}
 	return cmp.Or(j.name, j.path)
 }
 
-// answersTo reports whether an id means this job. A path alone means the jobs of all hosts and sources.
+// answersTo reports whether an id means this job, whatever its source. A path alone means the jobs of all hosts.
 func (j job) answersTo(id string) bool {
-	if j.kind == importsOfSource {
-		return id == j.id() || j.ofAllSources().answersTo(id)
-	}
 	if strings.HasPrefix(id, "/") || strings.Contains(id, ":/") {
 		return id == j.id() || id == j.id()+"/" || j.path != "" && (id == j.path || id == j.path+"/")
 	}
 	return id != "" && id == j.name
 }
 
-// jobs returns those that a run belongs to, unless the owner has ended them.
+// jobAt returns the job that one of a run's paths belongs to.
+func (r *Run) jobAt(path string) job {
+	origin := r.Origins[PathKey(path)]
+	switch name := cmp.Or(r.Series, origin.AdoptedBy); {
+	case name != "":
+		return job{kind: namedRuns, name: name}
+	case slices.Contains(r.Destinations, path):
+		return job{kind: imports, path: path, host: r.Host, source: origin.Source, fileSystem: origin.FileSystem}
+	}
+	return job{kind: putsOfHost, path: path, host: r.Host}
+}
+
+// jobs returns those that a run belongs to, unless they have ended.
 func (r *Run) jobs() (jobs []job) {
 	if r.Series != "" {
 		jobs = []job{{kind: namedRuns, name: r.Series}}
-	} else {
-		for _, path := range r.Destinations {
-			jobs = append(jobs, job{kind: importsOfHost, path: path, host: r.Host})
-		}
-		for _, path := range r.Files {
-			jobs = append(jobs, job{kind: putsOfHost, path: path, host: r.Host})
+	}
+	for _, path := range r.paths() {
+		if j := r.jobAt(path); !slices.Contains(jobs, j) {
+			jobs = append(jobs, j)
 		}
 	}
-	hasEnded := func(j job) bool { return r.Ended != nil && slices.Contains(r.Ended, j.key()) }
-	if r.Series == "" && r.Source != "" && !hasEnded(jobs[0]) {
-		jobs = append(jobs, job{kind: importsOfSource, path: r.Destinations[0], host: r.Host, source: r.Source})
+	return slices.DeleteFunc(jobs, func(j job) bool { return r.Ended != nil && slices.Contains(r.Ended, j.endKey()) })
+}
+
+// LeaveSeriesAt takes the run out of each series in which all of its paths are gone.
+func (r *Run) LeaveSeriesAt(isGone func(path string) bool) {
+	stays := make(map[job]bool)
+	for _, path := range r.paths() {
+		j := r.jobAt(path)
+		stays[j] = stays[j] || !isGone(path)
 	}
-	return slices.DeleteFunc(jobs, hasEnded)
+	for j := range stays {
+		if !stays[j] {
+			r.Ended = append(slices.Clip(r.Ended), j.endKey())
+		}
+	}
 }
 
 // Follows reports whether a run is in one series with an earlier one that went to a path, as it does itself.
 func (r *Run) Follows(earlier *Run, path string) bool {
-	if !slices.Contains(earlier.paths(), path) {
+	j := earlier.jobAt(path)
+	if !slices.Contains(earlier.paths(), path) || !slices.Contains(earlier.jobs(), j) {
 		return false
 	}
-	own := r.jobs()
-	return slices.ContainsFunc(earlier.jobs(), func(j job) bool {
-		if j.kind != namedRuns {
-			j.host = cmp.Or(j.host, r.Host) // a run without a host belongs to every host's series
-		}
-		return (j.kind == namedRuns || j.path == path) && slices.Contains(own, j)
-	})
+	if j.kind != namedRuns {
+		j.host = cmp.Or(j.host, r.Host) // a run without a host belongs to every host's series
+	}
+	return slices.Contains(r.jobs(), j)
 }
 
 // Overlaps reports whether a run imports to a path, to a directory above it, or to one beneath it.

@@ -2,13 +2,12 @@ package retain
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"time"
 )
 
 // Two puts to one path make a series, also if the first is forgotten by then. So each decision hands
-// the next one the keys of the jobs that have put before.
+// the next one the keys of the jobs that have run before. Those also tell an import's only run from the only one that is left.
 
 // maxDormant bounds the keys of jobs without a readable run. Each dated name leaves two, and the
 // oldest go first.
@@ -25,7 +24,7 @@ type Replaced struct {
 // noted a put to that path, a replaced version may be of any job.
 func (d *decider) hasPutBefore(j job) bool {
 	_, replaced := d.Replaced[j.path]
-	return d.putBefore[j.key()] || replaced && !d.putBefore[j.ofAllHosts().key()]
+	return d.ranBefore[j.key()] || replaced && !d.ranBefore[j.ofAllHosts().key()]
 }
 
 // withReplaced puts the replaced version before a job's runs. A first put makes no series, so its
@@ -38,9 +37,9 @@ func (d *decider) withReplaced(j job, runs []entry) []entry {
 	return slices.Concat([]entry{{d.find(replaced.Revision), replaced.Time}}, runs)
 }
 
-// nextPutBefore returns the next History.PutBefore: the dormant jobs, the oldest first, and then the
-// series of puts and of sources that stay.
-func (d *decider) nextPutBefore(jobs, series runsByJob) []Key {
+// nextRanBefore returns the next History.RanBefore: the dormant jobs, the oldest first, and then the series of puts
+// that stay, and those of several imports.
+func (d *decider) nextRanBefore(jobs, series runsByJob) []Key {
 	known := make(map[Key]bool)
 	for j := range d.ending {
 		known[j.key()] = true
@@ -48,7 +47,7 @@ func (d *decider) nextPutBefore(jobs, series runsByJob) []Key {
 	var leaving []job
 	var staying []Key
 	for _, j := range jobs.sorted() {
-		if !j.puts() && j.kind != importsOfSource {
+		if j.kind == namedRuns || j.kind == imports && d.hasRunOnce(j, jobs[j]) {
 			continue
 		}
 		known[j.key()] = true
@@ -59,31 +58,10 @@ func (d *decider) nextPutBefore(jobs, series runsByJob) []Key {
 			staying = append(staying, j.key())
 		}
 	}
-	dormant := slices.DeleteFunc(slices.Clone(d.PutBefore), func(key Key) bool { return known[key] })
+	dormant := slices.DeleteFunc(slices.Clone(d.RanBefore), func(key Key) bool { return known[key] })
 	slices.SortStableFunc(leaving, func(a, b job) int { return cmp.Compare(jobs[a][0].index, jobs[b][0].index) })
 	for _, j := range leaving {
 		dormant = append(dormant, j.key())
 	}
 	return append(dormant[max(0, len(dormant)-maxDormant):], staying...)
-}
-
-// LonePuts is a set of paths that no series protects, although a run has put to them.
-type LonePuts map[Key]bool
-
-// Has reports whether a path, with a slash in front, is among them.
-func (l LonePuts) Has(path string) bool { return l[job{kind: putsOfAll, path: path}.key()] }
-
-func (d *decider) findLonePuts(jobs, series runsByJob) LonePuts {
-	lone := maps.Clone(d.putBefore)
-	for j := range jobs {
-		if series[j] == nil && j.puts() {
-			lone[j.key()] = true
-		} else {
-			delete(lone, j.key())
-		}
-	}
-	for j := range d.ending {
-		delete(lone, j.key())
-	}
-	return lone
 }

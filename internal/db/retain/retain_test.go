@@ -184,9 +184,9 @@ func TestDatedNamesNeitherPileUpNorPushOutASeries(t *testing.T) {
 		h.puts(day, fmt.Sprint("/dump-", i))
 	}
 	request := by(retain.Policy{Last: 1})
-	h.PutBefore = h.decide(t, request).PutBefore
-	if len(h.PutBefore) > 1100 {
-		t.Errorf("%d keys are remembered", len(h.PutBefore))
+	h.RanBefore = h.decide(t, request).RanBefore
+	if len(h.RanBefore) > 1100 {
+		t.Errorf("%d keys are remembered", len(h.RanBefore))
 	}
 	h.Commits = []retain.Commit{h.Commits[1], h.Commits[2001]}
 	h.check(t, request, 2, 2002)

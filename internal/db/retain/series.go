@@ -1,8 +1,10 @@
 package retain
 
 import (
+	"cmp"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -15,8 +17,8 @@ type Series struct {
 	Host string
 	// Paths are what the job imports into, or puts to. Only a named series has more or less than one.
 	Paths []string
-	// Source is empty unless the job is one of several sources that take turns in a path.
-	Source string
+	// Source and FileSystem tell apart the imports of one host into one path. Each is empty where it is not needed for that.
+	Source, FileSystem string
 	// Put says that they are files.
 	Put    bool
 	Policy Policy
@@ -54,6 +56,13 @@ func (r runsByJob) sorted() []job { return slices.SortedFunc(maps.Keys(r), job.c
 
 // findJobs returns the runs of each job, also of one that is no series yet.
 func (d *decider) findJobs() runsByJob {
+	jobs := d.findOwnJobs()
+	shareHostless(jobs)
+	return jobs
+}
+
+// findOwnJobs returns the runs of each job, by what the runs themselves have recorded.
+func (d *decider) findOwnJobs() runsByJob {
 	jobs := make(runsByJob)
 	for i, commit := range d.Commits {
 		if commit.Run == nil || !d.endsRun[i] {
@@ -69,37 +78,33 @@ func (d *decider) findJobs() runsByJob {
 			}
 		}
 	}
-	shareHostless(jobs)
-	d.dropAddingSources(jobs)
 	return jobs
 }
 
-// shareHostless adds the runs that recorded no host to every host's job of their path. They stay a
+// shareHostless adds the runs that recorded no host to every host's job of their path and source. They stay a
 // job of their own only if there is no other.
 func shareHostless(jobs runsByJob) {
 	var shared []job
-	for j, runs := range jobs {
+	for j := range jobs {
 		hostless := j
 		hostless.host = ""
-		if j == hostless || jobs[hostless] == nil {
-			continue
+		for _, vague := range slices.Compact(append([]job{hostless}, hostless.unrecorded()...)) {
+			if j != hostless && jobs[vague] != nil {
+				jobs[j] = slices.SortedFunc(slices.Values(slices.Concat(jobs[j], jobs[vague])), byCommit)
+				shared = append(shared, vague)
+			}
 		}
-		runs = slices.Concat(runs, jobs[hostless])
-		slices.SortFunc(runs, byCommit)
-		jobs[j] = runs
-		shared = append(shared, hostless)
 	}
 	for _, j := range shared {
 		delete(jobs, j)
 	}
 }
 
-// findSeries returns the jobs that are series: all but the lone puts, and the sources that have never returned.
+// findSeries returns the jobs that are series: all but the lone puts.
 func (d *decider) findSeries(jobs runsByJob) runsByJob {
 	series := make(runsByJob)
 	for j, runs := range jobs {
 		switch {
-		case j.kind == importsOfSource && !d.hasReturned(j, jobs):
 		case !j.puts():
 			series[j] = runs
 		case len(runs) > 1 || d.hasPutBefore(j):
@@ -145,30 +150,62 @@ func (d *decider) divide(j job, runs []entry) map[string][]entry {
 }
 
 // describe returns the series with what stays of them, in the order of names, paths and hosts. The
-// puts of all hosts are left out where they are just those of one, and so is a path's only source.
+// puts of all hosts are left out where they are just those of one.
 func (d *decider) describe(series runsByJob) (list []Series) {
 	repeats := make(map[job]bool)
+	alike := make(map[job]int) // how many series have the same host and path, and the same source too
 	for j, runs := range series {
 		if j.kind == putsOfHost && len(runs) == len(series[j.ofAllHosts()]) {
 			repeats[j.ofAllHosts()] = true
 		}
-		if j.kind == importsOfSource && len(runs) == len(series[j.ofAllSources()]) {
-			repeats[j] = true
+		for _, vague := range j.unrecorded() {
+			alike[vague]++
 		}
 	}
 	for _, j := range series.sorted() {
-		if !repeats[j] {
-			list = append(list, d.describeOne(j, byTime(series[j])))
+		if repeats[j] {
+			continue
 		}
+		s := d.describeOne(j, byTime(series[j]))
+		if alike[j.withoutOrigin()] > 1 {
+			s.Source = d.sourceOf(j, series[j])
+			s.ID += " from " + s.Source
+		}
+		if alike[j.unrecorded()[0]] > 1 && j.source != "" {
+			s.FileSystem = j.fileSystem
+			s.ID += " on " + s.FileSystem
+		}
+		list = append(list, s)
 	}
+	slices.SortStableFunc(list, func(a, b Series) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Destination(), b.Destination()), cmp.Compare(a.Host, b.Host), cmp.Compare(a.Source, b.Source))
+	})
 	return list
 }
+
+// sourceOf returns the local path that a job imports. If a purge has removed that path, its key stands for it.
+func (d *decider) sourceOf(j job, runs []entry) string {
+	if j.source == "" {
+		return "no folder"
+	}
+	for _, source := range d.Commits[runs[len(runs)-1].index].Run.Sources {
+		for ; source != ""; source = parentOfLocal(source) {
+			if PathKey(source) == j.source {
+				return source
+			}
+		}
+	}
+	return string(j.source)
+}
+
+// parentOfLocal returns a path of any system without its last name.
+func parentOfLocal(path string) string { return path[:max(strings.LastIndexAny(path, `/\`), 0)] }
 
 func (d *decider) describeOne(j job, runs []entry) Series {
 	newest := runs[len(runs)-1]
 	commit := d.Commits[newest.index]
 	s := Series{
-		ID: j.id(), Name: j.name, Host: j.host, Paths: []string{j.path}, Source: j.source, Put: j.puts(),
+		ID: j.id(), Name: j.name, Host: j.host, Paths: []string{j.path}, Put: j.puts(),
 		Runs: len(runs), Newest: commit.ID, NewestTime: newest.time,
 		Alone: d.stays(newest.index) && !d.keptAnyway[newest.index],
 	}
@@ -178,8 +215,7 @@ func (d *decider) describeOne(j job, runs []entry) Series {
 		s.Put = len(commit.Run.Files) > 0
 	}
 	s.Policy = d.Rules.policyOf(d.Rules.scopesOf(s.Paths)[0])
-	ranOnce := s.Runs == 1 && j.kind != importsOfSource // a source is a series only after it has returned
-	s.Idle = s.Alone && (ranOnce || d.Now.Sub(s.NewestTime) > IdleTime)
+	s.Idle = s.Alone && (d.hasRunOnce(j, runs) || d.Now.Sub(s.NewestTime) > IdleTime)
 	for _, run := range runs {
 		if d.stays(run.index) {
 			s.Kept = append(s.Kept, d.Commits[run.index].ID)

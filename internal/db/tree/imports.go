@@ -10,7 +10,6 @@ import (
 type Import struct {
 	Host, Series string
 	Path         string // where the directory is now
-	Source       string // as RunInfo.OnlySource returns it
 	Adds         bool   // as in RunInfo
 	Revision     int64
 }
@@ -25,7 +24,7 @@ func LastImports(v *catalog.View, rows []RunRow) (imports []Import, err error) {
 	seen := make(map[Import]bool)
 	for _, row := range slices.Backward(rows) {
 		destination, named := row.destination()
-		one := Import{Host: row.Host, Series: row.Series, Path: destination, Source: row.OnlySource(), Adds: row.Adds}
+		one := Import{Host: row.Host, Series: row.Series, Path: destination, Adds: row.Adds}
 		if !named || seen[one] {
 			continue
 		}

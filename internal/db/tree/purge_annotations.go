@@ -73,6 +73,7 @@ func (p *annotationPurge) find(v *catalog.View, rows []RunRow) (err error) {
 // scrub removes purged paths from a run info, and reports whether it had any. A source is a local path. It is
 // removed with its destination, or if it ends in one of the purged names.
 func (p *annotationPurge) scrub(info *RunInfo, names map[string]bool) bool {
+	info.Origins = info.AllOrigins() // so that the run stays in its series without its Sources
 	destinations, others := len(info.Destinations), len(info.Files)+len(info.Sources)
 	info.Destinations = slices.DeleteFunc(info.Destinations, func(name string) bool { return p.takes(name, true) })
 	info.Files = slices.DeleteFunc(info.Files, func(name string) bool { return p.takes(name, false) })

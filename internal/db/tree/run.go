@@ -1,12 +1,12 @@
 package tree
 
 import (
+	"bytes"
 	"cmp"
-	"crypto/sha256"
 	"encoding/json"
-	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/stardustdb/stardust/internal/base/ignore"
 	"github.com/stardustdb/stardust/internal/db/retain"
@@ -33,6 +33,12 @@ type RunInfo struct {
 	Files []string `json:"files,omitempty"`
 	// Series names the job, in place of its host and paths.
 	Series string `json:"series,omitempty"`
+	// Origins has where a finished import's files came from, by the [retain.PathKey] of the destination; see AllOrigins.
+	Origins map[retain.Key]retain.Origin `json:"origins,omitempty"`
+	// Date is when the run was made, if the user has given that or IsReplayed is set. The commits of a replayed run
+	// have the time of the replay, and those of another run have its Date.
+	Date       time.Time `json:"date,omitzero"`
+	IsReplayed bool      `json:"replayed,omitempty"`
 	// The next two are about the one destination whose note has the mark. Adds says that the run
 	// leaves there what its sources lack. Owed are the earlier runs that none has made up for.
 	Adds bool     `json:"adds,omitempty"`
@@ -43,7 +49,7 @@ type RunInfo struct {
 	Late bool `json:"late,omitempty"`
 	// A forget adds these; see retain.Decision.
 	Ended     []retain.Key `json:"ended,omitempty"`
-	PutBefore []retain.Key `json:"putBefore,omitempty"`
+	RanBefore []retain.Key `json:"putBefore,omitempty"`
 	RunCounts
 }
 
@@ -63,12 +69,45 @@ func (m *RunInfo) AddFile(path string) {
 	}
 }
 
-// OnlySource returns the source of a run that has one source and one destination, or "".
-func (m *RunInfo) OnlySource() string {
-	if len(m.Sources) != 1 || len(m.Destinations) != 1 {
-		return ""
+// AllOrigins returns Origins, with what is known of the destinations for which the run has recorded none.
+func (m *RunInfo) AllOrigins() map[retain.Key]retain.Origin {
+	var known retain.Origin
+	switch {
+	case len(m.Sources) == 1 && len(m.Destinations) == 1:
+		known.Source = retain.PathKey(m.Sources[0])
+	case len(m.Sources) == 0 && m.Command != "import": // its files came from a stream or a program
+		known.FileSystem = retain.NoUUID
 	}
-	return m.Sources[0]
+	all := make(map[retain.Key]retain.Origin, len(m.Destinations))
+	for _, path := range m.Destinations {
+		key := retain.PathKey(path)
+		all[key] = cmp.Or(m.Origins[key], known)
+	}
+	return all
+}
+
+// ForRetention returns what the rules of retention must know of the run.
+func (m *RunInfo) ForRetention() *retain.Run {
+	return &retain.Run{
+		ID: m.ID, Finished: m.Finished, Series: m.Series, Ended: m.Ended, Date: m.Date,
+		Host: m.Host, Destinations: m.Destinations, Files: m.Files, Sources: m.Sources, Origins: m.AllOrigins(),
+	}
+}
+
+// CommitTime returns the time that the run's commits get, or zero for the present.
+func (m *RunInfo) CommitTime() time.Time {
+	if m.IsReplayed {
+		return time.Time{}
+	}
+	return m.Date
+}
+
+// SetReplayed prepares the info of a run that was committed at some time for its replay. A date that the user has
+// given goes on to date its commits.
+func (m *RunInfo) SetReplayed(committed time.Time) {
+	if m.Date.IsZero() {
+		m.Date, m.IsReplayed = committed.UTC(), true
+	}
 }
 
 // RunCounts are a run's totals up to and including a commit.
@@ -86,7 +125,7 @@ func (m *RunInfo) Attributes() []string {
 	}
 	names := make([]string, len(m.Destinations))
 	for i, path := range m.Destinations {
-		names[i] = fmt.Sprintf("%s%.8x", runPrefix, sha256.Sum256([]byte(path)))
+		names[i] = runPrefix + string(retain.PathKey(path))
 	}
 	return names
 }
@@ -100,6 +139,15 @@ func ParseRunInfo(text []byte) (m RunInfo, err error) {
 		return m, corrupt("the mark of a run: %v", err)
 	}
 	return m, nil
+}
+
+// DateOfReplayedRun returns the Date in the value of such an attribute if the run was replayed, and otherwise committed.
+func DateOfReplayedRun(text []byte, committed time.Time) time.Time {
+	if !bytes.Contains(text, []byte(`"replayed":true`)) { // saves parsing most values
+		return committed
+	}
+	m, _ := ParseRunInfo(text) // a damaged value has no date
+	return cmp.Or(m.Date, committed).In(committed.Location())
 }
 
 // RunRow is a mark, with the note that holds it.

@@ -43,13 +43,33 @@ func (m *RunInfo) IsDue(v *catalog.View, path string, brings func(entity int64) 
 // sharesWithOwnHost reports whether another job of the run's host imports to a path, above it or beneath it.
 func (m *RunInfo) sharesWithOwnHost(v *catalog.View, path string) (shares bool, _ error) {
 	var bad error
+	own := m.ForRetention()
 	err := v.Annotations(runPrefix, func(a *catalog.AttributeRow) bool {
 		var other RunInfo
 		other, bad = ParseRunInfo(a.Value)
-		shares = other.Host == m.Host && other.job().Overlaps(path) && !m.job().Follows(other.job(), path)
+		shares = other.Host == m.Host && other.ForRetention().Overlaps(path) && !own.Follows(other.ForRetention(), path)
 		return bad == nil && !shares
 	})
 	return shares, cmp.Or(err, bad)
+}
+
+// MarkFirstDestinations notes in the Origins of a named run where it is the first of its series.
+func (m *RunInfo) MarkFirstDestinations(v *catalog.View) error {
+	if m.Series == "" {
+		return nil
+	}
+	m.Origins = m.AllOrigins()
+	for i, name := range m.Attributes()[:len(m.Destinations)] {
+		last, err := m.lastOfSeries(v, name, m.Destinations[i])
+		if err != nil {
+			return err
+		}
+		key := retain.PathKey(m.Destinations[i])
+		origin := m.Origins[key]
+		origin.IsFirst = last == 0
+		m.Origins[key] = origin
+	}
+	return nil
 }
 
 // lastOfSeries returns the last readable revision that ends a run of m's series at a path, or zero.
@@ -59,19 +79,16 @@ func (m *RunInfo) lastOfSeries(v *catalog.View, name, path string) (last int64, 
 		return 0, err
 	}
 	var bad error
+	own := m.ForRetention()
 	err = v.AnnotationValues(name, func(a *catalog.AttributeRow) bool {
 		var other RunInfo
 		other, bad = ParseRunInfo(a.Value)
-		if other.Finished && !gaps.Has(a.Revision) && m.job().Follows(other.job(), path) {
+		if other.Finished && !gaps.Has(a.Revision) && own.Follows(other.ForRetention(), path) {
 			last = a.Revision
 		}
 		return bad == nil && last == 0
 	})
 	return last, cmp.Or(err, bad)
-}
-
-func (m *RunInfo) job() *retain.Run {
-	return &retain.Run{Series: m.Series, Ended: m.Ended, Host: m.Host, Destinations: m.Destinations, Files: m.Files}
 }
 
 // nodeAt returns the node at a path, or nil.

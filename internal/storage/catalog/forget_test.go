@@ -249,7 +249,7 @@ func checkPast(t *testing.T, c *Catalog, p *past, want map[int64]string, where s
 			return err
 		}
 		for _, id := range p.ids {
-			got, found, err := v.RevisionAt(time.Unix(id, 0))
+			got, found, err := v.RevisionAt(time.Unix(id, 0), time.Now())
 			_, kept := want[id]
 			if forgotten := (*ForgottenError)(nil); errors.As(err, &forgotten) == kept || kept && (got != id || !found) {
 				t.Errorf("%s: at the time of %d was %d, %v, %v", where, id, got, found, err)

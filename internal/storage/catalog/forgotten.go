@@ -215,10 +215,11 @@ func (g Gaps) AlignToTransactions(transactions []int64) Gaps {
 
 // RevisionAt returns the revision with the latest commit time that is not after when, and whether there is one.
 // Commit times come from the writers' clocks. If several revisions have that time, it returns the last. The error
-// is a *ForgottenError if that revision was forgotten.
-func (v *View) RevisionAt(when time.Time) (revision int64, found bool, err error) {
-	gaps, err := v.Gaps()
-	if err != nil {
+// is a *ForgottenError if that revision was forgotten. The latest revision also counts as committed now.
+func (v *View) RevisionAt(when, now time.Time) (revision int64, found bool, err error) {
+	gaps, errGaps := v.Gaps()
+	latest, errLatest := v.LastRevision()
+	if err := cmp.Or(errGaps, errLatest); err != nil {
 		return 0, false, err
 	}
 	var best time.Time
@@ -228,6 +229,7 @@ func (v *View) RevisionAt(when time.Time) (revision int64, found bool, err error
 		}
 		return true
 	}
+	consider(latest, now)
 	for _, g := range gaps { // the first transaction of a gap may have been deleted from the transaction log
 		consider(g.first, g.time)
 	}

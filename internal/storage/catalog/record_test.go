@@ -211,7 +211,7 @@ func TestLargeRecordsAreCompressedAndReadAsTheyWere(t *testing.T) {
 		}); err != nil || records != 2 {
 			t.Errorf("%d records, %v", records, err)
 		}
-		if got, found, err := v.RevisionAt(time.Unix(77, 6)); got != 2001 || !found || err != nil {
+		if got, found, err := v.RevisionAt(time.Unix(77, 6), time.Now()); got != 2001 || !found || err != nil {
 			t.Errorf("at its time was %d, %v", got, err)
 		}
 		_, err := v.Check(t.Context(), func(err error) { t.Error(err) })

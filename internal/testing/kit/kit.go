@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/internal/base/clock"
+	"github.com/stardustdb/stardust/internal/base/status"
 )
 
 // Must ends the test if one of the errors is not nil.
@@ -44,4 +45,13 @@ func Poll(ctx context.Context, holds func() bool) error {
 		waited += pause
 	}
 	return nil
+}
+
+// Purged takes the result of a purge or an erase, for a test whose files may share content. It drops the error
+// which says that the call is done, and that some of the data stays in other files.
+func Purged[Report any](report Report, err error) (Report, error) {
+	if status.HasCode(err, status.CodeIncomplete) {
+		return report, nil
+	}
+	return report, err
 }

@@ -38,11 +38,7 @@ func (g *Guard) check(to string, o *Options) error {
 		return nil // there is nothing to lose
 	}
 	if slices.Contains(g.OwnDirs, local) {
-		if err := g.Object(status.CodeOwnDirectory, "%s holds the database itself, which deleting would remove", to); err != nil {
-			return err
-		}
-		o.Replace, o.Delete, o.DeleteExcluded = true, false, false
-		return nil
+		return g.Object(status.CodeOwnDirectory, "%s holds the database itself, which deleting would remove", to)
 	}
 	selected := transfer.Selection{Exclude: o.Exclude, OneDevice: true, Owns: g.Owns}
 	if g.AllowEmpty || !selected.Empties(g.Stored, os.DirFS(to), o.DeleteExcluded) {
@@ -58,15 +54,11 @@ func (g *Guard) checkImportFinished() error {
 	if g == nil {
 		return nil
 	}
-	outcome := "local files that the backup lacks are removed, although"
-	if g.Refuses(status.CodeUnfinishedRun) {
-		outcome = "nothing was removed, since"
-	}
 	for _, destination := range g.Unfinished {
 		_, inside := transfer.Beneath(destination, g.Path)
 		_, around := transfer.Beneath(g.Path, destination)
 		if inside || around {
-			return g.Object(status.CodeUnfinishedRun, "%s the last run into %s is unfinished", outcome, transfer.StoredForm(destination))
+			return g.Object(status.CodeUnfinishedRun, "nothing was removed, since the last run into %s is unfinished", transfer.StoredForm(destination))
 		}
 	}
 	return nil

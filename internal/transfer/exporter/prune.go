@@ -45,6 +45,8 @@ type pruner struct {
 	// base is the path of the chain's top relative to the export's top; "." if they are
 	// the same.
 	base string
+	// isTrial says that the pruner only finds out whether everything can be removed.
+	isTrial bool
 }
 
 // pruneDirectory removes the entries of one directory that are not in the tree.
@@ -173,13 +175,13 @@ func (p *pruner) removeTree(ctx context.Context, path string) (gone bool, err er
 		}
 		s := stack[at]
 		stack = stack[:at]
-		if !s.stays {
+		if !s.stays && !p.isTrial {
 			if err := p.remove(&s); err != nil {
 				p.Failed(transfer.Join(p.base, s.path), err)
 				s.stays = true
 			}
 		}
-		if s.stays && s.locked != 0 {
+		if (s.stays || p.isTrial) && s.locked != 0 {
 			p.restorePermissions(&s)
 		}
 		if s.stays && s.parent >= 0 {
@@ -336,15 +338,20 @@ func (ex *exporter) removeObstacle(ctx context.Context, in *openDir, node *Node,
 	}
 	gone, err := ex.removeEntryFor(ctx, in, node)
 	if err == nil && !gone {
-		err = fmt.Errorf("a %s of that name is in the way and could not be emptied", localfs.KindOf(info.Mode()))
+		err = fmt.Errorf("a %s of that name is in the way, and has something that must stay or cannot be removed", localfs.KindOf(info.Mode()))
 	}
 	return err
 }
 
-// removeEntryFor removes the local entry that has a node's name in its directory.
+// removeEntryFor removes the local entry that has a node's name in its directory. If a part of it must
+// stay, it removes nothing.
 func (ex *exporter) removeEntryFor(ctx context.Context, in *openDir, node *Node) (gone bool, err error) {
 	in.retain()
-	p := pruner{exporter: ex, chain: newDirectoryChain(in), base: transfer.ParentOf(node.Path)}
+	p := pruner{exporter: ex, chain: newDirectoryChain(in), base: transfer.ParentOf(node.Path), isTrial: true}
 	defer p.chain.close()
+	if gone, err = p.removeTree(ctx, node.Name); !gone {
+		return false, err
+	}
+	p.isTrial = false
 	return p.removeTree(ctx, node.Name)
 }

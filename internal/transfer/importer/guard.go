@@ -17,12 +17,13 @@ type Guard struct {
 	// Options.Protected.
 	Options       *Options
 	ProtectOthers bool
+	// Warn gets the objections that refuse nothing. With Strict, a directory that is shared with another host is refused.
+	Warn   func(error)
+	Strict bool
 	// Host is this machine, and Jobs are the imports of all machines so far: first the series,
 	// then all imports by where their directories are now.
 	Host string
 	Jobs []Job
-	// SeriesName is the name that the import gives its series, if any.
-	SeriesName string
 	// Stored returns the tree's directory at a destination, or nil.
 	Stored func(destination string) fs.FS
 	// Written reports whether a file beneath a destination has a revision greater than after, and at most upTo.
@@ -36,8 +37,6 @@ type Job struct {
 	Host   string
 	Path   string // from the root
 	Newest int64  // the revision of its last run; zero for a series
-	// Name is that of its series, and Source the only local directory that it imports. Each may be empty.
-	Name, Source string
 	// Deletes says that the job left nothing there but its own files.
 	Deletes bool
 	// Series says that the job is a series into that very path. Only such a job can be refused or protected as
@@ -50,10 +49,7 @@ func (g *Guard) Check(from fs.FS, destination string) error {
 	if err := g.checkHosts(from, destination, destination, g.Options.Exclude); err != nil {
 		return err
 	}
-	if err := g.checkNotEmpty(from, cmp.Or(DirOf(from), g.Options.Source, "the source"), destination, g.Options.Exclude); err != nil {
-		return err
-	}
-	return g.checkSource(from, g.Options.Source, destination, g.Options.Exclude)
+	return g.checkNotEmpty(from, cmp.Or(DirOf(from), g.Options.Source, "the source"), destination, g.Options.Exclude)
 }
 
 // CheckSources is Check for local sources. One that is refused for being empty fails alone, unless none is left.
@@ -67,12 +63,6 @@ func (g *Guard) CheckSources(sources *Sources) error {
 			return err
 		}
 		source.Err = g.checkNotEmpty(from, source.Local, source.TreePath, source.Exclude)
-		if source.Err != nil {
-			continue
-		}
-		if err := g.checkSource(from, source.absolute, source.TreePath, source.Exclude); err != nil {
-			return err
-		}
 	}
 	return sources.checkAnyUsable()
 }
@@ -116,8 +106,13 @@ func (g *Guard) checkHosts(from fs.FS, destination, top string, rules *ignore.Ru
 	if last.Host == "" {
 		return nil
 	}
-	return g.Object(status.CodeSharedDirectory, "the host %s also imports into %s, and each removes the other's files from the latest revision",
+	objection := g.Object(status.CodeSharedDirectory, "the host %s also imports into %s, and each removes the other's files from the latest revision",
 		last.Host, transfer.StoredForm(last.Path))
+	if g.Strict {
+		return objection
+	}
+	g.Warn(objection) // a container's host name changes, and the history keeps the files of both
+	return nil
 }
 
 // sharesDestination reports whether another host's job has written at or beneath a destination since this host last deleted
@@ -154,14 +149,12 @@ func (g *Guard) removesDirectory(from fs.FS, path string, rules *ignore.Rules) b
 }
 
 func (g *Guard) objectToRemoval(job Job, top string) error {
-	verb := "removes"
-	switch {
-	case g.Refuses(status.CodeOtherHost):
-		verb = "would remove"
-	case g.ProtectOthers:
-		verb = "does not remove"
-		protected, _ := transfer.Beneath(top, job.Path)
-		g.Options.Protected = append(g.Options.Protected, protected)
+	const format = "the import %s %s, which the host %s imports into"
+	if !g.ProtectOthers {
+		return g.Object(status.CodeOtherHost, format, "would remove", transfer.StoredForm(job.Path), job.Host)
 	}
-	return g.Object(status.CodeOtherHost, "the import %s %s, which the host %s imports into", verb, transfer.StoredForm(job.Path), job.Host)
+	protected, _ := transfer.Beneath(top, job.Path)
+	g.Options.Protected = append(g.Options.Protected, protected)
+	g.Warn(g.Object(status.CodeOtherHost, format, "does not remove", transfer.StoredForm(job.Path), job.Host))
+	return nil
 }

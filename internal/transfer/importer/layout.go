@@ -144,7 +144,7 @@ func (s *Sources) Run() (locals, destinations []string) {
 		}
 		locals = append(locals, source.absolute)
 		destination := source.TreePath
-		if source.isFile { // so that single files with ever new names do not each begin a series
+		if source.isFile {
 			destination = transfer.ParentOf(destination)
 		}
 		if !seen[destination] {
@@ -153,6 +153,15 @@ func (s *Sources) Run() (locals, destinations []string) {
 		seen[destination] = true
 	}
 	return locals, destinations
+}
+
+// EachLocal calls fn with the path in the tree and the absolute local path of each source that takes part.
+func (s *Sources) EachLocal(fn func(path, local string)) {
+	for _, source := range s.given {
+		if source.Err == nil && !source.Excluded {
+			fn(transfer.StoredForm(source.TreePath), source.absolute)
+		}
+	}
 }
 
 // OfFiles returns those of the run's destinations that only get single files.

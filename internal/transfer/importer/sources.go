@@ -87,10 +87,10 @@ func OpenSources(sources []Source, layout DriveLayout, patterns, own []string) (
 	s := &Sources{nodes: map[string]*layoutNode{".": {}}}
 	known := make(map[string]*ignore.Rules) // parsed rules, since most sources have the same patterns
 	for _, source := range sources {
-		lines := slices.Concat(patterns, source.Exclude, transfer.PatternsFor(source.Local, own))
+		lines := transfer.Lines(slices.Concat(patterns, source.Exclude), source.Local, nil, own)
 		key := strings.Join(lines, "\x00")
 		if known[key] == nil {
-			rules, err := transfer.NewRules(lines, "", nil)
+			rules, err := transfer.ParseRules(lines)
 			if err != nil {
 				return nil, err
 			}

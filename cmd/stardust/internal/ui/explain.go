@@ -114,8 +114,6 @@ func adviceFor(e *stardust.Error) string {
 		return "name a PATH of this machine's own, or remove that first with stardust rm -r"
 	case e.Code == stardust.CodeSharedDirectory:
 		return "give each machine a PATH of its own, or the same --host if they are one"
-	case e.Code == stardust.CodeOtherSource:
-		return "give each source a PATH of its own, as --into / does, or give --series NAME if this is meant"
 	case e.Code == stardust.CodeOtherKind:
 		return "import --delete replaces it, stardust rm -r removes it; its history stays either way"
 	case e.Code == stardust.CodeInUse && !container.FailedWithoutWaiting(e.Err):
