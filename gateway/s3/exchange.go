@@ -51,6 +51,7 @@ func (x *exchange) serve() error {
 	if err != nil {
 		return err
 	}
+	op = x.withKnownParameters(op)
 	x.operation = op.name
 	if op.open {
 		return op.serve()

@@ -110,7 +110,7 @@ func (x forwardOps) objectRequest() (*objectstore.S3Request, error) {
 // objectOp returns the Store's name for what the request does to an object.
 func (x forwardOps) objectOp() string {
 	switch x.operation {
-	case "GetObject", "GetObject?torrent", "POSTObject?select":
+	case "GetObject", "GetObject?part", "GetObject?torrent", "POSTObject?select":
 		return objectstore.OpGet
 	case "HeadObject":
 		return objectstore.OpHead
@@ -313,10 +313,10 @@ func (x forwardOps) attachBody(request *objectstore.S3Request) (release func(), 
 		return func() {}, nil
 	}
 	limit, lookup := int64(maxDocument), x.lookupHeader
-	switch request.Op {
-	case objectstore.OpPut, objectstore.OpUploadPart:
+	switch {
+	case request.Op == objectstore.OpPut, request.Op == objectstore.OpUploadPart, x.isUnknownChange():
 		limit = x.options.MaxPutSize
-	case objectstore.OpCompleteMultipart:
+	case request.Op == objectstore.OpCompleteMultipart:
 		lookup = func(string) (string, bool) { return "", false } // a completion's checksum headers describe the object, not the body
 	}
 	p, err := x.openPayloadWith(limit, lookup)

@@ -101,6 +101,7 @@ func TestErrorsAreThoseOfS3(t *testing.T) {
 		{"encryption", "PUT", base + "/new", "x", []string{"X-Amz-Server-Side-Encryption", "AES256"}, 501, "NotImplemented"},
 		{"open access", "PUT", base + "/new", "x", []string{"X-Amz-Acl", "public-read"}, 400, "AccessControlListNotSupported"},
 		{"lock", "PUT", base + "/new", "x", []string{"X-Amz-Object-Lock-Legal-Hold", "ON"}, 400, "InvalidRequest"},
+		{"another kind of lock", "PUT", base + "/new", "x", []string{"X-Amz-Object-Lock-Event-Hold", "ON"}, 400, "InvalidRequest"},
 		{"class", "PUT", base + "/new", "x", []string{"X-Amz-Storage-Class", "GOLD"}, 400, "InvalidStorageClass"},
 		{"metadata", "PUT", base + "/new", "x", []string{"X-Amz-Meta-A", strings.Repeat("x", 2048)}, 400, "MetadataTooLarge"},
 		{"create", "PUT", base + "/key", "x", []string{"If-None-Match", "*"}, 412, "PreconditionFailed"},

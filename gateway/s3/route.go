@@ -126,8 +126,9 @@ func (x *exchange) notImplemented() error {
 // bucket has besides its objects.
 func isBucketSubresource(name string) bool {
 	switch name {
-	case "accelerate", "acl", "analytics", "cors", "encryption", "intelligent-tiering", "inventory",
-		"lifecycle", "location", "logging", "metadataConfiguration", "metadataTable", "metrics",
+	case "abac", "accelerate", "acl", "analytics", "cors", "default-storage-class", "encryption",
+		"intelligent-tiering", "inventory", "lifecycle", "location", "logging", "metadataAnnotationTable",
+		"metadataConfiguration", "metadataInventoryTable", "metadataJournalTable", "metadataTable", "metrics",
 		"notification", "object-lock", "ownershipControls", "policy", "policyStatus",
 		"publicAccessBlock", "replication", "requestPayment", "session", "tagging", "versioning",
 		"website":
@@ -140,8 +141,8 @@ func isBucketSubresource(name string) bool {
 // object has besides its content.
 func isObjectSubresource(name string) bool {
 	switch name {
-	case "acl", "attributes", "legal-hold", "renameObject", "restore", "retention", "select",
-		"tagging", "torrent":
+	case "acl", "annotation", "attributes", "encryption", "legal-hold", "part", "renameObject", "restore",
+		"retention", "select", "tagging", "torrent":
 		return true
 	}
 	return false

@@ -90,6 +90,9 @@ func (x *exchange) forwarder() func() error {
 
 // bucketForwarder returns the function that forwards a request without a key, or nil if the usual operation serves it.
 func (x forwardOps) bucketForwarder() func() error {
+	if x.isUnknownChange() {
+		return nil // it might reach beyond the prefix
+	}
 	if sub, ok := x.subresource(isBucketSubresource); ok {
 		if !x.forwardsSetting(sub) {
 			return nil
@@ -117,7 +120,8 @@ func (x forwardOps) forwardsSetting(sub string) bool {
 		return prefix == "" && len(x.options.CORSOrigins) == 0
 	case "acl", "encryption", "object-lock", "ownershipControls", "publicAccessBlock", "requestPayment", "tagging", "versioning":
 		return read || prefix == ""
-	case "analytics", "inventory", "logging", "metadataConfiguration", "metadataTable", "notification", "replication":
+	case "analytics", "inventory", "logging", "metadataAnnotationTable", "metadataConfiguration", "metadataInventoryTable",
+		"metadataJournalTable", "metadataTable", "notification", "replication":
 		return read && prefix == "" // these settings make the bucket write elsewhere
 	}
 	return prefix == "" // other settings may name keys outside the prefix

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -296,5 +297,57 @@ func TestARedirectOfTheBucketIsNamedAndNotBlamedOnTheClient(t *testing.T) {
 				t.Errorf("%d to a %s gives %d %s; want a 502 that names the redirect", status, method, got.status, got.body)
 			}
 		}
+	}
+}
+
+// withOneObject answers as a bucket in which every request succeeds, and the object's ten bytes never change.
+func withOneObject(w http.ResponseWriter, r *http.Request) {
+	w.Header().Set("ETag", `"of-the-object"`)
+	switch {
+	case r.URL.Query().Has("annotation"):
+		w.Header().Set("ETag", `"of-the-note"`)
+	case r.Method == http.MethodHead:
+		w.Header().Set("Content-Length", "10")
+	}
+}
+
+func TestNoOtherOperationOfTheSDKReachesTheBucketAsAWriteOrDropsTheCopy(t *testing.T) {
+	fake, client, endpoint := beforeFake(t, withOneObject)
+	sidecarParty(t, endpoint).must("PUT", "report", "", "the report")
+	awaitDisk(t, fake.sidecar)
+	writes := []string{"PutObject", "CopyObject", "CompleteMultipartUpload", "DeleteObject", "DeleteObjects"}
+	for name, send := range s3test.Operations(client, "mirror", "report") {
+		if slices.Contains(writes, name) {
+			continue
+		}
+		fake.take()
+		_ = send(t.Context()) // the answers of the fake are no valid documents
+		requests := fake.take()
+		if regexp.MustCompile(`(?m)^(PUT|DELETE) /bucket[^?\s]*(\?x-id=\w+)?( |$)`).MatchString(requests) {
+			t.Errorf("%s became a plain write: %s", name, requests)
+		}
+		if strings.Contains(name, "ObjectAnnotation") && !strings.Contains(requests, "/bucket/in/report?annotation") {
+			t.Errorf("%s was not forwarded: %s", name, requests)
+		}
+		if !fake.sidecar.Mirror().Handle().Contains("report") {
+			t.Fatalf("%s dropped the copy: %s", name, requests)
+		}
+	}
+}
+
+func TestAChangeWithAnUndefinedParameterIsForwardedWholeOrNotAtAll(t *testing.T) {
+	fake, _, endpoint := beforeFake(t, withOneObject)
+	client := sidecarParty(t, endpoint)
+	client.must("PUT", "report", "", "the report")
+	awaitDisk(t, fake.sidecar)
+	client.must("DELETE", "report", "future=1", "")
+	if requests := fake.take(); !strings.Contains(requests, "DELETE /bucket/in/report?future=1") || !fake.sidecar.Mirror().Handle().Contains("report") {
+		t.Errorf("it was taken for a delete: %s", requests)
+	}
+	client.must("PUT", "large", "future=1", strings.Repeat("x", 9<<20)) // the bucket may ignore the parameter
+	fake.take()
+	got := client.do("POST", "", "delete=&future=1", "<Delete><Object><Key>report</Key></Object></Delete>", "Content-Md5", "auto")
+	if requests := fake.take(); got.status != http.StatusNotImplemented || requests != "" {
+		t.Errorf("%d, and the bucket got %s", got.status, requests)
 	}
 }
