@@ -49,6 +49,27 @@ func TestWhatIsDeployedCanBeStarted(t *testing.T) {
 	}
 }
 
+// systemd gives a unit's directory, with all that is in it, to the unit's user.
+func TestNoUnitHasADirectoryInsideAnothers(t *testing.T) {
+	units, _ := filepath.Glob(filepath.Join("..", "..", "deploy", "*.service"))
+	owners := map[string]string{}
+	for _, unit := range units {
+		text, err := os.ReadFile(unit)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, top := range regexp.MustCompile(`(?m)^\w+Directory=[^/\s]+`).FindAllString(string(text), -1) {
+			if owners[top] != "" {
+				t.Errorf("%s and %s both have %s", owners[top], unit, top)
+			}
+			owners[top] = unit
+		}
+	}
+	if len(owners) < 2 {
+		t.Errorf("found only %v", owners)
+	}
+}
+
 func TestSystemdAcceptsTheUnit(t *testing.T) {
 	wantSystemdToAccept(t, "stardust.service")
 	wantSystemdToAccept(t, "stardust-mirror.service")

@@ -78,7 +78,7 @@ func TestTheGuidesProgramReadsLocally(t *testing.T) {
 	source, err := filepath.Abs("../..")
 	must(t, err)
 	home, dir, address := t.TempDir(), t.TempDir(), peertest.Address(t)
-	local := strings.NewReplacer(`path = "/path/to/stardust/bindings/rust"`, `git = "file://`+source+`"`, "/var/lib/stardust/mirror", dir)
+	local := strings.NewReplacer(`path = "/path/to/stardust/bindings/rust"`, `git = "file://`+source+`"`, "/var/lib/stardust-mirror", dir)
 	manifest := "[package]\nname = \"guide\"\nedition = \"2024\"\n" + local.Replace(block(t, "toml"))
 	lock, err := os.ReadFile("../../bench/rust/Cargo.lock")
 	must(t, errors.Join(err,

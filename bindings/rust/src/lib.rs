@@ -12,7 +12,7 @@
 //! use stardust_mirror::MirrorStore;
 //!
 //! let store = Arc::new(AmazonS3Builder::from_env().with_bucket_name("mirror").build()?);
-//! let store = MirrorStore::open("/var/lib/stardust/mirror", store).await;
+//! let store = MirrorStore::open("/var/lib/stardust-mirror", store).await;
 //! // Give store.clone() to SlateDB.
 //! println!("{} local reads", store.stats().local_reads);
 //! # Ok(())
