@@ -21,7 +21,9 @@ import (
 var (
 	openBracket     = regexp.MustCompile(`\\.|\[`) // or an escaped character, which is to be passed over
 	strayBackslash  = regexp.MustCompile(`(^|[^\\])(\\\\)*\\[\pL\d]`)
-	trailingComment = regexp.MustCompile(`[^\\]\s#`)
+	trailingComment = regexp.MustCompile(`[^\\]\s#(\D|$)`) // "Take #2" is a name
+	braces          = regexp.MustCompile(`(^|[^\\])\{[^{}]*,[^{}]*\}`)
+	hashName        = regexp.MustCompile(`^#[\pL\d][^\s*]*$`)
 )
 
 // Exists reports whether there is something at a slash-separated path below the top directory.
@@ -44,7 +46,8 @@ func In(dir string) Exists {
 func AsSpelled(pattern string, exists Exists) []string {
 	body, isNegated := strings.CutPrefix(pattern, "!")
 	isComment := strings.HasPrefix(pattern, "#")
-	if (isNegated || isComment) && !strings.Contains(pattern, "*") && exists(pattern) {
+	// A comment that is one word matches only a name that begins with #, such as that of a NAS's recycle bin.
+	if hashName.MatchString(pattern) || (isNegated || isComment) && !strings.Contains(pattern, "*") && exists(pattern) {
 		return []string{`\` + escapeName(pattern)}
 	}
 	if isComment || !strings.ContainsAny(body, `[?\ `) {
@@ -83,6 +86,9 @@ func CheckLine(line string, isTyped bool) error {
 	}
 	if strayBackslash.MatchString(text) {
 		return fmt.Errorf("pattern %s: its backslash %w", text, &parse.AmbiguousError{One: "a separator (write /)", Other: `itself (write \\)`})
+	}
+	if braces.MatchString(text) {
+		return fmt.Errorf(`pattern %s: braces are a part of the name; write a pattern for each choice, or \{ for such a name`, text)
 	}
 	if doubt := checkLineOfFile(text); doubt != nil && !isTyped {
 		return fmt.Errorf("pattern %q: %w", text, doubt)

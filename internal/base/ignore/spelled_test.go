@@ -30,6 +30,7 @@ func FuzzAsSpelled(f *testing.F) {
 func TestALineIsRefusedOnlyIfItIsInDoubt(t *testing.T) {
 	for line, want := range map[string]string{
 		"*.o": "", "# a comment": "", "  # indented comment": "", `C\# code`: "", "C#": "", `a\\b`: "", `\ a`: "", "-x": "", "it's": "",
+		"Take #2": "", "{1234-abcd}": "", `\{a,b}`: "", "*.{key,pem}": "braces", ".ssh #keys": "line of its own",
 		"  .ssh": "white space", ".ssh\t": "white space", ".ssh # keys": "line of its own", `"My Keys"`: "quotes",
 		"- .ssh": "rsync", "+ .ssh": "rsync", `home\keys`: "backslash", "Schl\xfcssel": "UTF-8",
 	} {
