@@ -103,6 +103,23 @@ func TestEachRecurringSourceKeepsItsBackups(t *testing.T) {
 			w.says(0, w.forgetWith("--keep-last", "1", "--revision", fmt.Sprint(w.latest()-1)))
 			w.keeps("/snap/f", "7", "9") // the crowd's last backup has the seventh
 		},
+		"a name leaves another machine's only backup alone": func(w *world) {
+			w.do("import", w.refill("laptop", files{"f": "thesis"}), "--host", "laptop")
+			for n := range 9 {
+				flags := map[int][]string{8: {"--series", "home"}}[n]
+				w.do("import", append([]string{w.refill(fmt.Sprint("snapshot-", n), files{"f": fmt.Sprint(n)})}, flags...)...)
+			}
+			w.do("forget", "--keep-last", "1")
+			w.keeps("/f", "thesis", "8")
+		},
+		"cards that only add files are no pile": func(w *world) {
+			for n := range 9 {
+				w.do("import", w.refill(fmt.Sprint("card-", n), files{fmt.Sprint(n, ".jpg"): fmt.Sprint(n)}))
+			}
+			w.says(0, w.forgetWith("--keep-last", "1"))
+			w.do("import", w.refill("card-9", files{"0.jpg": "another"}))
+			w.says(1, w.forgetWith("--keep-last", "1"), "--series NAME")
+		},
 		"a name that is in use adopts nothing, and a tag settles a pile": func(w *world) {
 			w.importText("/", "named 0", "--series", "job")
 			want := []string{}

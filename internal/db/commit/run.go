@@ -121,11 +121,19 @@ func commonDirectory(a, b string) string {
 	return a
 }
 
+// RecordReplacement records that the run has imported a file over another.
+func (r *Run) RecordReplacement() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.info.Replaces = true
+}
+
 // RecordReplay gives the run the origins and the date of the one that it replays. It is called before the first write.
 func (r *Run) RecordReplay(original *tree.RunInfo) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.info.Origins, r.info.Date, r.info.IsReplayed = original.Origins, original.Date, original.IsReplayed
+	r.info.Replaces = original.Replaces
 }
 
 // commitTime returns the time of the run's commits, or zero for the present.

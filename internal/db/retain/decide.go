@@ -59,6 +59,8 @@ type Run struct {
 	// Sources are the local paths that it imports, for display. Origins tell its series apart, by the [PathKey] of the destination.
 	Sources []string
 	Origins map[Key]Origin
+	// OnlyAdds says that an import has neither replaced a file, nor been told to delete any.
+	OnlyAdds bool
 	// Date, if not zero, is the time that the user has given the run, or its time before a replay committed it again.
 	Date time.Time
 }

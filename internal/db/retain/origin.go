@@ -81,14 +81,31 @@ func (d *decider) adoptPiles() {
 			if !commit.Run.Origins[PathKey(path)].IsFirst || earlier <= MaxSingleRuns {
 				continue
 			}
-			for _, index := range singles[path][:earlier] {
+			adopted := d.findRelated(singles[path][:earlier], commit.Run.Host, commit.Run.Origins[PathKey(path)].Source, path)
+			for _, index := range adopted {
 				origin := d.Commits[index].Run.Origins[PathKey(path)]
 				origin.AdoptedBy = commit.Run.Series
 				d.setOrigin(index, path, origin)
 			}
-			singles[path] = singles[path][earlier:]
+			singles[path] = slices.DeleteFunc(singles[path], func(index int) bool {
+				_, isAdopted := slices.BinarySearch(adopted, index)
+				return isAdopted
+			})
 		}
 	}
+}
+
+// findRelated returns those runs of a pile that have a job's host or its source, since the others may be the only backups
+// of other machines. If there are none, the job changes both each time, and all are returned.
+func (d *decider) findRelated(pile []int, host string, source Key, destination string) []int {
+	related := slices.DeleteFunc(slices.Clone(pile), func(index int) bool {
+		run := d.Commits[index].Run
+		return run.Host != host && run.Origins[PathKey(destination)].Source != source
+	})
+	if len(related) == 0 {
+		return slices.Clone(pile)
+	}
+	return related
 }
 
 // setOrigin changes a copy of a commit's run.
@@ -119,6 +136,7 @@ func (d *decider) hasRunOnce(j job, runs []entry) bool {
 }
 
 // findPiles returns the piles that a policy applies to, by destination. A run with a tag is meant to stay, and does not count.
+// Runs that have all only added files, as from camera cards, are no pile: the latest tree has those files anyway.
 func (d *decider) findPiles(series runsByJob) (piles []Pile) {
 	isTagged := make(map[int]bool)
 	for _, pin := range d.Pins {
@@ -129,7 +147,8 @@ func (d *decider) findPiles(series runsByJob) (piles []Pile) {
 	singles := d.findSingleRuns(series)
 	for _, path := range sortedKeys(singles) {
 		staying := slices.DeleteFunc(singles[path], func(index int) bool { return !d.stays(index) || isTagged[index] })
-		if len(staying) > MaxSingleRuns && !d.Rules.For(path).Empty() {
+		keepsOldFiles := slices.ContainsFunc(staying, func(index int) bool { return !d.Commits[index].Run.OnlyAdds })
+		if len(staying) > MaxSingleRuns && keepsOldFiles && !d.Rules.For(path).Empty() {
 			piles = append(piles, Pile{path, len(staying)})
 		}
 	}

@@ -39,6 +39,8 @@ type RunInfo struct {
 	// have the time of the replay, and those of another run have its Date.
 	Date       time.Time `json:"date,omitzero"`
 	IsReplayed bool      `json:"replayed,omitempty"`
+	// Replaces says that the run has imported a file over another.
+	Replaces bool `json:"replaces,omitempty"`
 	// The next two are about the one destination whose note has the mark. Adds says that the run
 	// leaves there what its sources lack. Owed are the earlier runs that none has made up for.
 	Adds bool     `json:"adds,omitempty"`
@@ -89,7 +91,7 @@ func (m *RunInfo) AllOrigins() map[retain.Key]retain.Origin {
 // ForRetention returns what the rules of retention must know of the run.
 func (m *RunInfo) ForRetention() *retain.Run {
 	return &retain.Run{
-		ID: m.ID, Finished: m.Finished, Series: m.Series, Ended: m.Ended, Date: m.Date,
+		ID: m.ID, Finished: m.Finished, Series: m.Series, Ended: m.Ended, Date: m.Date, OnlyAdds: m.Adds && !m.Replaces,
 		Host: m.Host, Destinations: m.Destinations, Files: m.Files, Sources: m.Sources, Origins: m.AllOrigins(),
 	}
 }
