@@ -174,7 +174,11 @@ func (p *pushCommand) pushOnce(ctx context.Context, args []string, at *revisionF
 
 // withTargetStore calls fn with the store that a push writes to.
 func (p *pushCommand) withTargetStore(ctx context.Context, db *stardust.DB, to open.Remote, fn func(objectstore.Store) error) error {
+	if err := p.env.CheckBucketDisk(to.Text); err != nil {
+		return err
+	}
 	return to.InStore(ctx, &p.env.Opener, !p.env.NoCreate, func(store objectstore.Store) error {
+		p.env.RememberBucket(to.Text)
 		if p.toOrigin && !p.env.NoCreate && errors.Is(open.CheckDatabase(ctx, store), bucketdb.ErrNoDatabase) {
 			return errors.New("the file came from here or was pushed here, but the database is gone; name the URL to start a new one")
 		}

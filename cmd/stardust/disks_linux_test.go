@@ -85,3 +85,26 @@ func TestBtrfsSnapshotsAreOneSeriesAndRestoreWholeElsewhere(t *testing.T) {
 		t.Error("the hard links have become separate files")
 	}
 }
+
+func TestAPushToADiskThatIsNotMountedIsRefused(t *testing.T) {
+	need.NoRace(t)
+	need.Ask(t, need.Ext4)
+	dir := t.TempDir()
+	url := "file://" + dir + "/disk/backups/bucket"
+	command := func(args ...string) (int, string) { return inAnHour(t, dir+"/cache", args...) }
+	succeeds(t, dir, "create db")
+	whileMounted(t, dir, newDisk(t, need.Ext4), func() {
+		if code, said := command("push", dir+"/db", url); code != 0 {
+			t.Fatal(said)
+		}
+	})
+	code, said := command("push", dir+"/db", url)
+	if left, _ := os.ReadDir(dir + "/disk"); code != 1 || len(left) > 0 || !strings.Contains(said, "stardust create") {
+		t.Errorf("it has exited with %d, and left %v: %s", code, left, said)
+	}
+	for _, args := range [][]string{{"create", url}, {"push", dir + "/db", url}} {
+		if code, said := command(args...); code != 0 {
+			t.Error(said)
+		}
+	}
+}

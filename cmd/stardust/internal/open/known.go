@@ -17,8 +17,16 @@ import (
 // Without a cache there is no record, and each run counts as a first one.
 
 // Remember records the directory that has a database file.
-func (o *Opener) Remember(file string) {
-	now := directoryIdentity(file)
+func (o *Opener) Remember(file string) { o.record(file, directoryIdentity(file)) }
+
+// RememberBucket records the file system of a bucket that is a local directory.
+func (o *Opener) RememberBucket(url string) {
+	if dir := LocalDir(url); dir != "" {
+		o.record(dir, fileSystemOf(dir))
+	}
+}
+
+func (o *Opener) record(file, now string) {
 	for _, record := range o.recordsOf(file) {
 		if then, _ := os.ReadFile(record); string(then) != now && os.MkdirAll(o.KnownDir, 0o700) == nil {
 			_ = os.WriteFile(record, []byte(now), 0o600) // a cache that cannot be written must not fail the command
@@ -29,7 +37,19 @@ func (o *Opener) Remember(file string) {
 // CheckDirectory refuses to create a missing database file where this user had one in another directory.
 // command names the one that creates it all the same.
 func (o *Opener) CheckDirectory(file, command string) error {
-	now := directoryIdentity(file)
+	return o.compareWithRecord(file, directoryIdentity(file), command)
+}
+
+// CheckBucketDisk is CheckDirectory for a bucket, whose directory a push makes anew. So only the file system must be the same.
+func (o *Opener) CheckBucketDisk(url string) error {
+	dir := LocalDir(url)
+	if dir == "" || Exists(filepath.Join(dir, GenesisName)) {
+		return nil
+	}
+	return o.compareWithRecord(dir, fileSystemOf(dir), ui.Command("create", url))
+}
+
+func (o *Opener) compareWithRecord(file, now, command string) error {
 	for _, record := range o.recordsOf(file) {
 		if then, _ := os.ReadFile(record); len(then) > 0 && now != "" && string(then) != now {
 			return fmt.Errorf("%s: the database is missing, and its directory is another one than last time, as when a disk is not mounted; "+
@@ -58,9 +78,20 @@ func directoryIdentity(file string) string {
 	if err != nil {
 		return ""
 	}
-	stat := localfs.StatOf(info)
-	if uuid := system.FileSystemUUID(dir); uuid != "" { // a device's number may change at the next mount
-		return fmt.Sprint(uuid, " ", stat.Inode)
+	return fmt.Sprint(fileSystemOf(dir), " ", localfs.StatOf(info).Inode)
+}
+
+// fileSystemOf returns what tells apart the file system that has a directory, or would get it.
+func fileSystemOf(dir string) string {
+	info, err := os.Stat(dir)
+	if err != nil {
+		if dir == filepath.Dir(dir) {
+			return ""
+		}
+		return fileSystemOf(filepath.Dir(dir))
 	}
-	return fmt.Sprint(stat.Device, " ", stat.Inode)
+	if uuid := system.FileSystemUUID(dir); uuid != "" { // a device's number may change at the next mount
+		return uuid
+	}
+	return fmt.Sprint(localfs.StatOf(info).Device)
 }
