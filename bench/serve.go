@@ -42,7 +42,7 @@ func serveLoad(b *bench) (err error) {
 	if err != nil {
 		return err
 	}
-	cmd := b.command(program, "serve", filepath.Join(b.dir, "served"), "--listen", "127.0.0.1:0", "--max-connections", "1000")
+	cmd := b.command(program, "serve", filepath.Join(b.dir, "served"), "--listen", "127.0.0.1:0", "--anonymous", "--max-connections", "1000")
 	cmd.Env = append(os.Environ(), "STARDUST_ACCESS_KEY_ID="+benchAccess, "STARDUST_SECRET_ACCESS_KEY="+benchSecret)
 	url, stop, err := startHolder(cmd, " at ")
 	if err != nil {

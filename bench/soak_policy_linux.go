@@ -37,7 +37,7 @@ func soakPolicy(b *bench) (err error) {
 				return err
 			}
 		}
-		serve := b.command(program, "serve", path, "--listen", "127.0.0.1:0")
+		serve := b.command(program, "serve", path, "--listen", "127.0.0.1:0", "--anonymous")
 		var stop func() error
 		if s.address, stop, err = startHolder(serve, "serving"); err != nil {
 			return err

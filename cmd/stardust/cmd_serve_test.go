@@ -258,21 +258,20 @@ func TestTheDemoServesItsPage(t *testing.T) {
 		_ = out.Close()
 		ended <- code
 	}()
-	address := ""
+	address, login := "", ""
 	lines := bufio.NewScanner(said)
 	for address == "" && lines.Scan() {
 		if _, rest, ok := strings.Cut(lines.Text(), "Open http://"); ok {
-			address, _, _ = strings.Cut(rest, "/")
+			address, login, _ = strings.Cut(strings.Fields(rest)[0], "/")
 		}
 	}
 	if address == "" {
 		t.Fatalf("it told no address, and ended with %d: %v", <-ended, lines.Err())
 	}
 	go func() { _, _ = io.Copy(io.Discard, said) }()
-	c := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return (&net.Dialer{}).DialContext(ctx, "tcp", address)
-	}}}
-	for path, holds := range map[string]string{"/": "Stardust", "/v1/search/?name=demo.txtar": "demo.txtar", "/v1/commits/": "moved"} {
+	c := newBrowser(t)
+	for _, page := range [][2]string{{"/" + login, "Stardust"}, {"/v1/search/?name=demo.txtar", "demo.txtar"}, {"/v1/commits/", "moved"}} {
+		path, holds := page[0], page[1]
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+address+path, nil)
 		if err != nil {
 			t.Fatal(err)

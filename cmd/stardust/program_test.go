@@ -15,6 +15,7 @@ import (
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 
 	"github.com/stardustdb/stardust/internal/testing/kit"
+	"github.com/stardustdb/stardust/internal/testing/logtest"
 )
 
 // The tests in program_*_test.go try what the manual promises of serve and of the sidecar. They build no handler of
@@ -27,6 +28,8 @@ type program struct {
 	// url is that of the server, and stop kills the server.
 	url  string
 	stop func()
+	// log has the server's standard error.
+	log *logtest.Log
 }
 
 func newProgram(t *testing.T) *program {
@@ -56,7 +59,14 @@ func (p *program) feed(input, command string) string {
 // serve starts stardust serve on a free port, with the accounts file "accounts".
 func (p *program) serve(args string) {
 	p.t.Helper()
-	server := start(p.t, p.dir, strings.Fields("serve --users accounts --listen 127.0.0.1:0 "+args)...)
+	p.serveWithoutAccounts("--users accounts " + args)
+}
+
+// serveWithoutAccounts starts stardust serve on a free port.
+func (p *program) serveWithoutAccounts(args string) {
+	p.t.Helper()
+	server := start(p.t, p.dir, strings.Fields("serve --listen 127.0.0.1:0 "+args)...)
+	p.log = new(logtest.Log)
 	var draining sync.WaitGroup
 	p.stop = sync.OnceFunc(func() {
 		_ = server.Process.Kill() // it may have ended
@@ -68,6 +78,7 @@ func (p *program) serve(args string) {
 	for said := ""; ; {
 		line, err := server.stderr.ReadString('\n')
 		said += line
+		_, _ = io.WriteString(p.log, line)
 		if err != nil {
 			p.t.Fatalf("serve ended: %s", said)
 		}
@@ -77,7 +88,7 @@ func (p *program) serve(args string) {
 			break
 		}
 	}
-	draining.Go(func() { _, _ = io.Copy(io.Discard, server.stderr) }) // a full pipe would stop the server
+	draining.Go(func() { _, _ = io.Copy(p.log, server.stderr) }) // a full pipe would stop the server
 }
 
 // caller sends requests to a program's server, as one account or as nobody.
@@ -93,8 +104,15 @@ func (p *program) nobody() *caller { return &caller{program: p, authorize: func(
 
 // token adds a token. args are its name and flags.
 func (p *program) token(args string) *caller {
-	secret := p.run("token add accounts " + args)
-	return &caller{program: p, authorize: func(r *http.Request) { r.Header.Set("Authorization", "Bearer "+secret) }}
+	return p.bearing(p.run("token add accounts " + args))
+}
+
+func (p *program) bearing(token string) *caller {
+	return &caller{program: p, authorize: func(r *http.Request) { r.Header.Set("Authorization", "Bearer "+token) }}
+}
+
+func (p *program) loggedInAs(name, password string) *caller {
+	return &caller{program: p, authorize: func(r *http.Request) { r.SetBasicAuth(name, password) }}
 }
 
 // s3Key adds a key for S3. args are its name and flags.

@@ -132,7 +132,8 @@ func (p *proxied) lockOutOneClient() {
 	for i := range 21 {
 		r, err := http.NewRequestWithContext(p.t.Context(), http.MethodGet, p.origin+p.base+"/v1/info", nil)
 		p.must(err)
-		r.Header = http.Header{"Authorization": {"Bearer wrong"}, "X-Forwarded-For": {fmt.Sprint("192.0.2.", i)}}
+		r.Header = http.Header{"X-Forwarded-For": {fmt.Sprint("192.0.2.", i)}}
+		r.SetBasicAuth("nobody", "a guess")
 		resp, err := p.from(3).Do(r)
 		p.must(err)
 		p.must(resp.Body.Close())

@@ -146,7 +146,7 @@ func ask(t *testing.T, conn net.Conn, method, path string) (status int, body []b
 func serveWithFewFiles(t *testing.T, program string) *server {
 	t.Helper()
 	s := serveBy(t, exec.Command("sh", "-c", `ulimit -n 200 && exec "$@"`, "sh",
-		program, "serve", filepath.Join(t.TempDir(), "db"), "--listen", "127.0.0.1:0", "--max-connections", "1000"))
+		program, "serve", filepath.Join(t.TempDir(), "db"), "--listen", "127.0.0.1:0", "--anonymous", "--max-connections", "1000"))
 	status, body := ask(t, s.dial(), http.MethodPut, "/v1/directories/bucket")
 	if status >= http.StatusMultipleChoices {
 		t.Fatalf("%d: %s", status, body)

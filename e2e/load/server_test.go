@@ -66,7 +66,7 @@ func start(t *testing.T) *server {
 
 func serve(t *testing.T, db string) *server {
 	t.Helper()
-	return serveBy(t, exec.Command(peertest.Program(t), "serve", db, "--listen", "127.0.0.1:0", "--max-connections", "1000"))
+	return serveBy(t, exec.Command(peertest.Program(t), "serve", db, "--listen", "127.0.0.1:0", "--anonymous", "--max-connections", "1000"))
 }
 
 func serveBy(t *testing.T, cmd *exec.Cmd) *server {

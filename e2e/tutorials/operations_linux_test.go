@@ -24,7 +24,7 @@ func TestEachFrontEndHasTheOperationsThatTheManualLists(t *testing.T) {
 	t.Parallel()
 	r := newReader(t)
 	operations := readOperations(t, filepath.Join(r.source, "docs/reference/queries.md"))
-	const serve = "```sh\nstardust serve files.stardust --listen 127.0.0.1:1\ncurl -sfO http://127.0.0.1:1/v1/openapi.json\n```\n"
+	const serve = "```sh\nstardust serve files.stardust --listen 127.0.0.1:1\ncurl -sfO -u :$(cat files.stardust.token) http://127.0.0.1:1/v1/openapi.json\n```\n"
 	all := []step{{command: r.prepare(t, "```python ```js curl ")}}
 	all = append(all, steps(forThisMachine(t, serve, r.source))...)
 	for _, o := range operations {

@@ -28,9 +28,10 @@ const labels = `{"owner":"ada","scan":{"id":12345678901234567890123,"due":null},
 const prelude = `
 backup() { stardust import "$1" docs /docs --delete; }
 vi() { vim -N -u NONE -i NONE -es -c 'set backupskip= updatecount=200' "$@" -c 'e m/docs/a.txt' -c s/draft/final/ -c wq; }
-http() { curl --noproxy '*' -sS --fail-with-body "$@"; }
+ask() { curl --noproxy '*' -sS --fail-with-body "$@"; }
+http() { ask -u "anybody:$(cat db.token)" "$@"; }
 dav() { http -X "$1" "$URL/dav/docs/$2" -H "Destination: $URL/dav/docs/${3:-}"; }
-s3() { http --aws-sigv4 aws:amz:us-east-1:s3 -u key:a-secret-of-the-test -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' "$@"; }
+s3() { ask --aws-sigv4 aws:amz:us-east-1:s3 -u key:a-secret-of-the-test -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' "$@"; }
 `
 
 // way gives /docs/a.txt the content "final", or copies the file to /docs/b.txt.

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -15,13 +16,22 @@ import (
 // tokenPrefix lets people, and scanners for leaked secrets, recognize a token.
 const tokenPrefix = "stardust_"
 
+// NewSecret returns a new random token.
+func NewSecret() string { return tokenPrefix + strings.ToLower(rand.Text()) }
+
+// secretPattern matches the results of [NewSecret].
+var secretPattern = regexp.MustCompile(`^` + tokenPrefix + `[a-z2-7]{26,}$`)
+
+// HasTokenForm reports whether a text may be a result of [NewSecret], and so is too long to guess.
+func HasTokenForm(text string) bool { return secretPattern.MatchString(text) }
+
 // AddToken makes a token and returns its secret, which the file does not keep
 // unless s3 is set: then the name is an S3 access key and the secret its key.
 func (f *File) AddToken(t Token, s3 bool) (secret string, err error) {
 	if err := checkName(t.Name); err != nil {
 		return "", err
 	}
-	secret = tokenPrefix + strings.ToLower(rand.Text())
+	secret = NewSecret()
 	t.SHA256, t.Root, t.Secret = secretDigest(secret), strings.Trim(t.Root, "/"), ""
 	if s3 {
 		t.Secret = secret

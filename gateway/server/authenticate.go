@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/gateway/accounts"
 	"github.com/stardustdb/stardust/gateway/grant"
 	"github.com/stardustdb/stardust/gateway/web"
 )
@@ -54,6 +55,11 @@ func (s *Site) authenticate(w http.ResponseWriter, r *http.Request) (*grant.Gran
 	// challenge.
 	if r.Header.Get("Sec-Fetch-Dest") != "empty" || strings.HasPrefix(r.URL.Path, s.prefix+davPath) {
 		w.Header().Set("WWW-Authenticate", `Basic realm="Stardust", charset="UTF-8"`)
+	} else if s.hasToken() {
+		w.Header().Set("WWW-Authenticate", `Bearer realm="Stardust"`) // tells the page to ask for no name
+	}
+	if s.hasToken() {
+		err = cmp.Or(err, errNoToken)
 	}
 	s.refuseLogin(w, r, cmp.Or(err, errNoCredential))
 	return nil, nil
@@ -65,7 +71,7 @@ var (
 	errPassword     = errors.New("wrong user name or password")
 	errToken        = errors.New("there is no such token")
 	errRevoked      = errors.New("the user, token or session is no longer valid")
-	errGuessing     = errors.New("too many wrong passwords or tokens came from this address: try again in a minute")
+	errGuessing     = errors.New("too many wrong passwords came from this address: try again in a minute")
 )
 
 func (s *Site) refuseLogin(w http.ResponseWriter, r *http.Request, why error) {
@@ -79,8 +85,8 @@ func (s *Site) refuseLogin(w http.ResponseWriter, r *http.Request, why error) {
 
 // credential returns the credential that a request brings, nil if it has none.
 func (s *Site) credential(r *http.Request, now time.Time) (credential, error) {
-	if s.logins == nil {
-		return func(time.Time) *grant.Grant { return &grant.Grant{Write: true} }, nil
+	if s.isOpen() || s.hasToken() && isOverUnixSocket(r) && !requestInfoOf(r.Context()).forwarded {
+		return fullAccess, nil
 	}
 	header := r.Header.Get("Authorization")
 	if header == "" {
@@ -91,7 +97,10 @@ func (s *Site) credential(r *http.Request, now time.Time) (credential, error) {
 	if bearer, ok := strings.CutPrefix(header, "Bearer "); ok {
 		secret = bearer
 	}
-	// Tokens cannot be guessed, so the guesses of others behind one proxy lock none out.
+	if s.hasToken() {
+		return s.tokenCredential(secret)
+	}
+	// Tokens cannot be guessed, so a right one is never locked out, and a wrong one locks nobody out.
 	token := func(now time.Time) *grant.Grant { return s.options.Accounts.CheckToken(secret, now) }
 	if g := token(now); g != nil && (!basic || g.Name == name) {
 		return token, nil
@@ -99,7 +108,7 @@ func (s *Site) credential(r *http.Request, now time.Time) (credential, error) {
 	if basic {
 		return s.passwordCredential(r, name, secret, now)
 	}
-	return nil, s.failures.recordAttempt(clientKey(r), now, errToken)
+	return nil, errToken
 }
 
 // passwordCredential returns the credential of a user with a password.
@@ -112,6 +121,9 @@ func (s *Site) passwordCredential(r *http.Request, name, password string, now ti
 	g, err := s.logins.Check(r.Context(), name, password, now)
 	if err != nil && r.Context().Err() == nil {
 		s.options.Logger.Error("cannot check password", "user", name, "error", err)
+	}
+	if g == nil && accounts.HasTokenForm(password) { // such as an outdated token in a WebDAV client
+		return nil, errPassword
 	}
 	if g == nil {
 		return nil, s.failures.recordAttempt(clientKey(r), now, errPassword)
@@ -146,7 +158,7 @@ const (
 	maxAddresses = 10_000
 )
 
-// loginFailures counts wrong passwords and tokens by address.
+// loginFailures counts wrong passwords by address.
 type loginFailures struct {
 	mu    sync.Mutex
 	since time.Time

@@ -109,7 +109,7 @@ func TestGuessesSentTogetherAreCountedAndLockNoTokenOut(t *testing.T) {
 	token, err := w.people.AddToken(accounts.Token{Name: "program"}, false)
 	w.must(err)
 	for range 19 {
-		w.want(401, "GET", "/v1/info", "", "Authorization", "Bearer wrong")
+		w.want(401, "GET", "/v1/info", "", "user", "nobody")
 	}
 	var answered atomic.Int64
 	var group sync.WaitGroup

@@ -21,13 +21,13 @@ func (s *Server) connectionQuota() admission.Share {
 }
 
 // serveAdmitted serves a request if no limit is reached. Otherwise it returns that limit, and has not answered.
-func (s *Server) serveAdmitted(w http.ResponseWriter, r *http.Request, n *requestInfo, forwarded bool) admission.Limit {
+func (s *Server) serveAdmitted(w http.ResponseWriter, r *http.Request, n *requestInfo) admission.Limit {
 	leave, reached := s.gate.Admit(r)
 	if leave == nil {
 		return reached
 	}
 	defer leave()
-	if forwarded {
+	if n.forwarded {
 		release := s.proxied.take(n.client)
 		if release == nil {
 			return admission.Connections

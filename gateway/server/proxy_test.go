@@ -26,7 +26,7 @@ func TestGuessesAreCountedByTheAddressThatATrustedProxyTells(t *testing.T) {
 			now := time.Now()
 			w := run(t, false, server.Options{Now: func() time.Time { return now }}, server.ServerOptions{TrustedProxies: c.trusted})
 			for range 20 {
-				w.want(401, "GET", "/v1/info", "", "Authorization", "Bearer wrong", forwardedFor, c.guesser)
+				w.want(401, "GET", "/v1/info", "", "user", "nobody", forwardedFor, c.guesser)
 			}
 			w.want(429, "GET", "/v1/info", "", "user", "ann", forwardedFor, c.same)
 			if c.other != "" {

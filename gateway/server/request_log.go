@@ -21,6 +21,8 @@ type requestInfo struct {
 	service string
 	user    string
 	client  string // the sender's address, also behind a proxy
+	// forwarded says that a trusted proxy has passed the request on.
+	forwarded bool
 }
 
 type requestInfoKey struct{}

@@ -40,8 +40,8 @@ type ServerOptions struct { //nolint:revive // Options are the site's
 	// TLS turns TLS on, and HTTP/2 with it; it must hold a certificate.
 	TLS *tls.Config
 	// Hosts lists the host names accepted in addition to IP addresses and localhost. It
-	// matters for a server without accounts, which must not be reachable from a page
-	// whose foreign host name resolves to this machine.
+	// matters for a server without accounts or a token, which must not be reachable from a
+	// page whose foreign host name resolves to this machine.
 	Hosts []string
 	// TrustedProxies are the networks of reverse proxies that append their client's address to
 	// X-Forwarded-For. Limits and the log then go by that address. With any, whatever
@@ -73,7 +73,7 @@ type Server struct {
 	gate     *admission.Gate
 	requests chan struct{}
 	proxied  *quota // limits each client's requests that come through a proxy
-	open     bool   // the server has no accounts
+	open     bool   // a site lets everybody in
 	closing  atomic.Bool
 }
 
@@ -108,7 +108,7 @@ func NewServer(sites []*Site, options *ServerOptions) *Server {
 	s.gate.SmallBody = spool.BlockSize
 	s.requests = make(chan struct{}, o.MaxRequests)
 	s.proxied = newQuota(o.MaxConnections)
-	s.open = slices.ContainsFunc(sites, func(site *Site) bool { return site.options.Accounts == nil })
+	s.open = slices.ContainsFunc(sites, (*Site).isOpen)
 	return s
 }
 
@@ -184,7 +184,7 @@ func (s *Server) serve(server *http.Server, listener net.Listener) error {
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	start := time.Now() //nolint:forbidigo // measures, and the network knows no other clock
 	from, forwarded := trustedProxies(s.options.TrustedProxies).clientAddress(r)
-	n := &requestInfo{service: "server", client: from}
+	n := &requestInfo{service: "server", client: from, forwarded: forwarded}
 	// A copy: net/http tells by the body of its own request whether the client still waits
 	// for 100 Continue.
 	r = r.WithContext(context.WithValue(r.Context(), requestInfoKey{}, n))
@@ -201,7 +201,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		s.metrics.endRequest(n.service, c, took)
 		logRequest(s.options.Logger, r, n, c, took)
 	}()
-	reached := s.serveAdmitted(c, r, n, forwarded)
+	reached := s.serveAdmitted(c, r, n)
 	if reached != admission.None {
 		s.refuseBusy(c, r, n, reached)
 	}
@@ -234,6 +234,11 @@ func (s *Server) route(w http.ResponseWriter, r *http.Request, n *requestInfo) {
 	if s.sites[0].isS3(r) { // a bucket may be called "metrics"
 		// Going through the bucket's own site counts the request against that database's memory.
 		cmp.Or(s.siteFor(r.URL.Path), s.sites[0]).ServeHTTP(w, r)
+		return
+	}
+	if s.isLoginAddress(r) {
+		n.service = "session"
+		s.serveLoginAddress(w, r)
 		return
 	}
 	switch s.pathWithoutBase(r) {

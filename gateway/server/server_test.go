@@ -169,9 +169,9 @@ func TestGuessingEndsForAMinute(t *testing.T) {
 	}
 	w := run(t, false, server.Options{Now: clock}, server.ServerOptions{})
 	for range 20 {
-		w.want(401, "GET", "/v1/info", "", "Authorization", "Bearer wrong")
+		w.want(401, "GET", "/v1/info", "", "user", "nobody")
 	}
-	w.want(429, "GET", "/v1/info", "", "Authorization", "Bearer wrong")
+	w.want(429, "GET", "/v1/info", "", "user", "nobody")
 	w.want(429, "GET", "/v1/info", "", "user", "ann")
 	w.want(429, "POST", "/v1/session", `{"user":"ann","password":"`+password+`"}`)
 	mu.Lock()

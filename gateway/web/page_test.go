@@ -33,6 +33,14 @@ func TestThePageWorksInABrowser(t *testing.T) {
 	drive(t, "page.mjs", func(*stardust.DB, string) (*server.Options, []string) { return new(server.Options), nil })
 }
 
+// A server without accounts takes its token from an address or a form: see e2e/page/token.mjs.
+func TestThePageLogsInWithAToken(t *testing.T) {
+	t.Parallel()
+	drive(t, "token.mjs", func(*stardust.DB, string) (*server.Options, []string) {
+		return &server.Options{Token: "the-token-of-this-test"}, nil
+	})
+}
+
 // Uploads resume after a network failure and a reload: see e2e/page/uploads.mjs.
 func TestUploadsGoOnAfterABreak(t *testing.T) {
 	t.Parallel()

@@ -11,7 +11,7 @@ export { Problem, address };
 export const client = new Stardust(new URL('.', location.href).href, {
   async fetch(url, options) {
     const answer = await fetch(url, options);
-    if (answer.status === 401 && !url.endsWith('v1/session')) document.dispatchEvent(new Event('unauthenticated'));
+    if (answer.status === 401 && !url.endsWith('v1/session')) document.dispatchEvent(new CustomEvent('unauthenticated', { detail: answer.headers.get('WWW-Authenticate') }));
     return answer;
   },
 });

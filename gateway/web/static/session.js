@@ -22,7 +22,15 @@ function lock(locked) {
   dialog('wide').close();
   $('refused').textContent = known ? 'Your login has ended. Log in again.' : '';
   field('user').value ||= user.name;
-  $(user.name ? 'password' : 'user').focus();
+  $(user.name || $('user').hidden ? 'password' : 'user').focus();
+}
+
+/** Changes the form for a server that has one token instead of accounts. */
+function askForToken() {
+  $('user').hidden = $('user-label').hidden = true;
+  field('user').required = false;
+  $('password-label').textContent = 'Token';
+  $('token-hint').hidden = false;
 }
 
 /** Asks the server what the user may do, and returns its latest revision; null, having said why, if it does not tell. */
@@ -51,7 +59,10 @@ export async function check() {
 
 /** Has the form for logging in shown whenever the server asks for a login. @param {() => Promise<void>} loggedIn */
 export function offerLogin(loggedIn) {
-  document.addEventListener('unauthenticated', () => lock(true));
+  document.addEventListener('unauthenticated', event => {
+    if (/** @type {CustomEvent} */ (event).detail?.startsWith('Bearer')) askForToken();
+    lock(true);
+  });
   $('login').onsubmit = async event => {
     event.preventDefault();
     $('refused').textContent = '';

@@ -286,9 +286,9 @@ func belongsToClaimedDatabase(in *openDir, name string) bool {
 }
 
 // isAuxiliarySuffix reports whether Stardust appends suffix to a database's name: for a server's
-// uploads and locks, a claim, the files of a repair, and logs, including those that were set aside.
+// uploads, locks and token, a claim, the files of a repair, and logs, including those that were set aside.
 func isAuxiliarySuffix(suffix string) bool {
-	if slices.Contains([]string{".uploads", ".locks", ".locks.new", claimSuffix, localfs.SocketSuffix}, suffix) {
+	if slices.Contains([]string{".uploads", ".locks", ".locks.new", ".token", claimSuffix, localfs.SocketSuffix}, suffix) {
 		return true
 	}
 	for _, repair := range []string{".damaged", ".repaired.partial", ".repaired"} {
