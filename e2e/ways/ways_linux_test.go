@@ -29,7 +29,7 @@ const prelude = `
 backup() { stardust import "$1" docs /docs --delete; }
 vi() { vim -N -u NONE -i NONE -es -c 'set backupskip= updatecount=200' "$@" -c 'e m/docs/a.txt' -c s/draft/final/ -c wq; }
 ask() { curl --noproxy '*' -sS --fail-with-body "$@"; }
-http() { ask -u "anybody:$TOKEN" "$@"; }
+http() { ask -u anybody:the-token-of-the-test "$@"; }
 dav() { http -X "$1" "$URL/dav/docs/$2" -H "Destination: $URL/dav/docs/${3:-}"; }
 s3() { ask --aws-sigv4 aws:amz:us-east-1:s3 -u key:a-secret-of-the-test -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' "$@"; }
 `
@@ -217,10 +217,10 @@ func (w *world) change(way *way) {
 		address := peertest.Start(w.T, func(host, port string) []string {
 			return []string{
 				"env", "STARDUST_ACCESS_KEY_ID=key", "STARDUST_SECRET_ACCESS_KEY=a-secret-of-the-test", "XDG_CACHE_HOME=" + w.dir + "/cache",
-				w.program, "serve", w.dir + "/db", "--listen", host + ":" + port,
+				"STARDUST_TOKEN=the-token-of-the-test", w.program, "serve", w.dir + "/db", "--listen", host + ":" + port,
 			}
 		})
-		w.sh("URL=http://" + address + " TOKEN=$(cat '" + w.dir + "/db.token')\n" + way.script)
+		w.sh("URL=http://" + address + "\n" + way.script)
 	default:
 		w.sh(way.script)
 	}
