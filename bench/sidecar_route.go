@@ -32,7 +32,7 @@ func (b *bench) readRoutes(bucket string) ([]*readRoute, error) {
 	folder := "/" + benchBucket + "/" + farFolder + "/"
 	routes := []*readRoute{{b: b, url: bucket, folder: folder}, {b: b, folder: folder, command: func(address, dir string) []string {
 		return []string{
-			ours, "mirror", "serve", "--anonymous", "--listen", address, "--dir", dir, "--bucket", benchBucket, "--policy", "lru", "--limit", "1TiB",
+			ours, "mirror", "serve", "--anonymous", "--listen", address, "--dir", dir, "--bucket", benchBucket, "--policy", "lru", "--limit", "1TiB", "--write-once",
 			"--upstream", "s3://" + benchBucket + "?path-style=true&region=" + benchRegion + "&endpoint=" + bucket,
 		}
 	}}}

@@ -9,7 +9,7 @@ groups:
       - alert: MirrorDegraded
         expr: stardust_sidecar_degraded == 1
         for: 5m
-        annotations: {summary: "An object or a manifest cannot be mirrored; /readyz says why"}
+        annotations: {summary: "An object or a manifest cannot be mirrored; /status?names says why"}
       # Misses are normal under --limit, so only the reads that a failing disk sends to the bucket count there.
       - alert: MirrorReadsNotLocal
         expr: (increase(stardust_mirror_read_throughs_total[15m]) > 0 unless stardust_sidecar_limited == 1) or increase(stardust_sidecar_reads_not_local_total[15m]) > 0
@@ -30,10 +30,10 @@ groups:
         annotations: {summary: "A read met a damaged copy, and the bucket could not take its place"}
       - alert: MirrorImmutableOverwritten
         expr: increase(stardust_mirror_immutable_overwrites_total[1d]) > 0
-        annotations: {summary: "A key that matches --immutable was overwritten, so reads may have got old bytes; /status names it"}
+        annotations: {summary: "A key that matches --immutable was overwritten, so reads may have got old bytes; /status?names shows it"}
       - alert: MirrorDownloadsFail
         expr: increase(stardust_mirror_download_failures_total[15m]) > 0
-        annotations: {summary: "Downloads fail; /readyz has the last error"}
+        annotations: {summary: "Downloads fail; /status?names has the last error"}
       - alert: MirrorScanFails
         expr: increase(stardust_mirror_scan_failures_total[1h]) > 2
         annotations: {summary: "What was deleted in the bucket stays on disk"}
@@ -45,9 +45,6 @@ groups:
         expr: sum without (op) (rate(stardust_objectstore_requests_total{result="transient"}[5m])) > 0.1
         for: 5m
         annotations: {summary: "The bucket throttles or fails calls, which are retried"}
-      - alert: MirrorAnswersInOutage
-        expr: increase(stardust_sidecar_unconfirmed_reads_total[10m]) > 0
-        annotations: {summary: "Copies answer for a bucket that is down; if other clients change objects, use --consistent"}
       - alert: MirrorRefusals
         expr: sum without (operation, status) (rate(stardust_s3_requests_total{status=~"400|403"}[5m])) > 0.1
         for: 5m

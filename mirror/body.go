@@ -154,7 +154,7 @@ func (b *unverifiedBody) File() *os.File {
 // openBody returns the result of reading the range [start, end) from h, an open file of the local copy of path. The
 // result's Body takes ownership of h. version is the version id that the caller requested, or empty.
 func (m *Mirror) openBody(ctx context.Context, path objectstore.Path, version string, h *local.OpenFile, start, end int64) *objectstore.GetResult {
-	if m.options.Verify || m.options.DiskTimeout > 0 {
+	if !m.options.WithoutVerification || m.options.DiskTimeout > 0 {
 		return m.openVerified(ctx, path, version, h, start, end)
 	}
 	m.cache.Read(path, 0, end-start) // in advance, since the kernel may send the file
@@ -179,7 +179,8 @@ func fillResult(result *objectstore.GetResult, path objectstore.Path, e *local.E
 	}
 }
 
-// verifiedReader reads the open file of a local copy, and with Options.Verify checks every block that it touches.
+// verifiedReader reads the open file of a local copy, and checks every block that it touches, unless
+// Options.WithoutVerification is set.
 // If the copy is damaged, the copy is dropped, and the read continues through a fallbackReader. A read that hits a
 // stalled disk falls back too, but the copy is retained.
 type verifiedReader struct {

@@ -42,7 +42,7 @@ func TestAMirrorIsAStoreLikeAnyOther(t *testing.T) {
 				policy := &hookPolicy{}
 				policy.routeReads(read)
 				remote := memory.New(nil)
-				m, err := mirror.Open(t.Context(), t.TempDir(), remote, policy, &mirror.Options{Verify: true})
+				m, err := mirror.Open(t.Context(), t.TempDir(), remote, policy, nil)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -70,7 +70,7 @@ func TestATransientRemoteUnderARealRetryLoop(t *testing.T) {
 		})
 		policy := &hookPolicy{}
 		policy.routeReads(mirror.ReadThrough)
-		m, err := mirror.Open(t.Context(), t.TempDir(), remote, policy, &mirror.Options{Identity: "faulty", Backoff: objectstore.Backoff{Init: 1, Max: 1}, Verify: true})
+		m, err := mirror.Open(t.Context(), t.TempDir(), remote, policy, &mirror.Options{Identity: "faulty", Backoff: objectstore.Backoff{Init: 1, Max: 1}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -110,7 +110,7 @@ func TestConcurrentOperationsNeverServeWrongBytes(t *testing.T) {
 				route, _ := objectstore.ExtensionOf[mirror.ReadRoute](options.Extensions)
 				return route, nil
 			}
-			m, err := mirror.Open(t.Context(), t.TempDir(), remote, policy, &mirror.Options{Verify: verify, MaxIdleFiles: 3, DownloadConcurrency: 3})
+			m, err := mirror.Open(t.Context(), t.TempDir(), remote, policy, &mirror.Options{WithoutVerification: !verify, MaxIdleFiles: 3, DownloadConcurrency: 3})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -124,9 +124,9 @@ func (b *Builder) WithRandom(random func() float64) *Builder {
 
 // WithVerification makes every local read check its blocks.
 //
-// Deprecated: Use [Options].Verify.
+// Deprecated: Use [Options].WithoutVerification.
 func (b *Builder) WithVerification(on bool) *Builder {
-	b.options.Verify = on
+	b.options.WithoutVerification = !on
 	return b
 }
 

@@ -33,7 +33,7 @@ func TestABuilderOpensAMirrorWithItsOptions(t *testing.T) {
 	got.Random = nil
 	want := Options{
 		VFS: vfs.OS{}, DownloadConcurrency: 3, RemoteScanInterval: time.Hour, Clock: SystemClock{}, MaxRetries: 4,
-		Backoff: backoff, Verify: true, Logger: logger, Identity: "name", IndexInterval: 2 * time.Hour, MaxIdleFiles: 5,
+		Backoff: backoff, Logger: logger, Identity: "name", IndexInterval: 2 * time.Hour, MaxIdleFiles: 5,
 		StallTimeout: DefaultStallTimeout, UploadTimeout: DefaultUploadTimeout,
 	}
 	if !reflect.DeepEqual(got, want) {

@@ -205,7 +205,7 @@ func TestAWriteThatFoundNoSpaceIsNotDownloadedAtOnce(t *testing.T) {
 
 func TestAReadOfADamagedCopyNeedsNeitherRoomNorADescriptor(t *testing.T) {
 	for op, failure := range map[vfs.Op]error{vfs.OpWrite: syscall.ENOSPC, vfs.OpCreate: syscall.EMFILE} {
-		bubbleWith(t, verifying, func(e *env) {
+		bubble(t, func(e *env) {
 			e.put("a/old", big(100_000))
 			e.failOn(op, ".obj.", failure)
 			e.damage("old.obj", 7)
@@ -235,7 +235,7 @@ func TestAUsedUpQuotaIsAFullDisk(t *testing.T) {
 const diskTimeout = time.Second
 
 func impatient(o *mirror.Options) {
-	o.DiskTimeout, o.Verify, o.StorePieceSums = diskTimeout, true, true
+	o.DiskTimeout, o.StorePieceSums = diskTimeout, true
 }
 
 var diskChanges = []vfs.Op{vfs.OpCreate, vfs.OpWrite, vfs.OpTruncate, vfs.OpFinish, vfs.OpRename, vfs.OpRemove}
@@ -345,7 +345,7 @@ func TestAReadOfAStalledDiskGoesOnInTheRemoteAndKeepsItsCopy(t *testing.T) {
 	data := big(700_000)
 	for _, verify := range []bool{true, false} {
 		for nth, froze := int64(0), true; froze; nth++ {
-			bubbleWith(t, func(o *mirror.Options) { sidecarLike(o); o.Verify = verify }, func(e *env) {
+			bubbleWith(t, func(o *mirror.Options) { sidecarLike(o); o.WithoutVerification = !verify }, func(e *env) {
 				e.put("a/x", data)
 				e.reopen()
 				e.policy.routeReads(mirror.ReadThrough)

@@ -17,10 +17,9 @@
 //
 // All local I/O goes through the small file system interface of the subpackage vfs.
 //
-// A read of a local copy does not contact the remote, so mirrored paths are best written once. Overwriting is still
-// supported. After a write through the mirror, reads match the remote. After another client's write, reads get the
-// old version until a response of the remote, [Mirror.Confirm] or the remote scan reveals the new version. No read
-// mixes two versions.
+// The policies for general use confirm each read of a copy with the remote, so any client may overwrite or delete
+// objects; see [ReadThrough]. The routes of RFC 0034 do not, and are for paths that are written once. On every route,
+// a read after a write through the mirror matches the remote, and no read mixes two versions.
 //
 // The remote must be strongly consistent (RFC 0034, Remote Scan).
 package mirror

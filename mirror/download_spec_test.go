@@ -40,7 +40,7 @@ func TestCutBodyIsResumedAndNeverInstalledShort(t *testing.T) {
 		"with a plain EOF": func(r io.Reader, n int64) io.ReadCloser { return io.NopCloser(io.LimitReader(r, n)) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubbleWith(t, func(o *mirror.Options) { o.DownloadConcurrency = 1; o.Verify = true }, func(e *env) {
+			bubbleWith(t, func(o *mirror.Options) { o.DownloadConcurrency = 1 }, func(e *env) {
 				e.store("a/x", data)
 				var received atomic.Int64
 				cuts := 0
@@ -176,7 +176,7 @@ func TestImpossibleAnswersAreErrors(t *testing.T) {
 
 func TestLargeObjectsDownloadInParallelRangesUnderIfMatch(t *testing.T) {
 	data := big(large)
-	bubbleWith(t, func(o *mirror.Options) { o.DownloadConcurrency = 3; o.Verify = true }, func(e *env) {
+	bubbleWith(t, func(o *mirror.Options) { o.DownloadConcurrency = 3 }, func(e *env) {
 		e.store("a/x", data)
 		// Each body waits until three are open, so the bubble deadlocks without parallel
 		// GETs.
@@ -337,7 +337,7 @@ func TestFetchOfNothingAndOfWhatIsLocalEndsAtOnce(t *testing.T) {
 }
 
 func TestOpenFailureIsLocalAndNamesThePath(t *testing.T) {
-	bubble(t, func(e *env) {
+	bubbleWith(t, unverified, func(e *env) {
 		e.put("a/x", "bytes")
 		e.failOn(vfs.OpOpen, ".x.obj", syscall.EIO)
 		e.policy.routeReads(mirror.ReadLocal)

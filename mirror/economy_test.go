@@ -44,7 +44,7 @@ func withLimit(t *testing.T, limit int64, objects, size int, test func(m *metere
 		lru, err := mirror.NewLRU(limit)
 		kit.Must(t, err)
 		link := throttle.New(m.remote, &throttle.Options{BytesPerSecond: 100 * mib})
-		m.m, err = mirror.Open(t.Context(), dir, link, lru, &mirror.Options{VFS: m.disk, WithoutRemoteScan: true, Verify: true, StreamMisses: true, DetachDownloads: true})
+		m.m, err = mirror.Open(t.Context(), dir, link, lru, &mirror.Options{VFS: m.disk, WithoutRemoteScan: true, WriteOnce: true, StreamMisses: true, DetachDownloads: true})
 		kit.Must(t, err)
 		defer m.close()
 		m.h = m.m.Handle()

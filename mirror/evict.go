@@ -374,8 +374,9 @@ func (m *Mirror) discard(path objectstore.Path, why discardReason) (result disca
 }
 
 // hideAndRemove hides a stale or damaged copy that the policy still expects to exist, and queues its removal.
-// Unless the object was deleted, the path stays in staleOrDamagedPaths until it is local again, and a download starts.
-// With Options.StreamMisses, an overwritten object is downloaded only when reads ask for it.
+// Unless the object was deleted, a download starts. With Options.StreamMisses, an overwritten object is downloaded only
+// when reads ask for it. The path of such an object, or of a damaged copy, stays in staleOrDamagedPaths until it is
+// local again, so that a ReadLocal does not miss it.
 func (m *Mirror) hideAndRemove(path objectstore.Path, why discardReason) bool {
 	// After Close, another mirror may own the directory, so its files must not be touched.
 	if m.local.Index.Get(path) != why.entry || !m.activeCalls.enter() {
@@ -383,7 +384,7 @@ func (m *Mirror) hideAndRemove(path objectstore.Path, why discardReason) bool {
 	}
 	defer m.activeCalls.leave()
 	idle := m.pathQueues.IsIdle(path) // on a busy path, a download could cancel a waiting eviction
-	if why.cause != causeDeletedByOthers {
+	if why.cause == causeUnreadable || why.cause == causeOverwrittenByOthers && m.options.StreamMisses {
 		m.staleOrDamagedPaths.add(path)
 	}
 	if !m.local.Hide(path, why.entry) {

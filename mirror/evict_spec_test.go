@@ -111,7 +111,7 @@ func TestWhatCouldNotBeRemovedIsNotRemovedOnceItIsACopyAgain(t *testing.T) {
 
 // A truncated file fails only the read that discovers it.
 func TestCopyThatWasCutIsDownloadedAgain(t *testing.T) {
-	bubble(t, func(e *env) {
+	bubbleWith(t, unverified, func(e *env) {
 		e.put("a/x", "bytes")
 		e.disk.WriteFile(e.file(".x.obj"), []byte("by"))
 		e.policy.routeReads(mirror.ReadThrough)

@@ -30,7 +30,7 @@ func example(policy mirror.Policy, fn func(context.Context, *mirror.Mirror) erro
 		log.Fatal(err)
 	}
 	defer os.RemoveAll(dir)
-	m, err := mirror.Open(ctx, dir, bucket(paths...), policy, &mirror.Options{Verify: true, WithoutRemoteScan: true})
+	m, err := mirror.Open(ctx, dir, bucket(paths...), policy, &mirror.Options{WithoutRemoteScan: true})
 	if err != nil {
 		log.Print(err)
 		return
@@ -54,7 +54,7 @@ func ExampleOpen() {
 	defer os.RemoveAll(dir)
 	remote := bucket("models/a", "models/b", "other")
 
-	m, err := mirror.Open(ctx, dir, remote, &mirror.KeepAll{Prefix: "models/"}, &mirror.Options{Verify: true})
+	m, err := mirror.Open(ctx, dir, remote, &mirror.KeepAll{Prefix: "models/"}, nil)
 	if err != nil {
 		log.Print(err)
 		return

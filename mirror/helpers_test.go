@@ -59,6 +59,9 @@ func bubbleWith(t *testing.T, options func(o *mirror.Options), test func(e *env)
 	})
 }
 
+// unverified gives the reads of RFC 0034, which pass damage on to their callers.
+func unverified(o *mirror.Options) { o.WithoutVerification = true }
+
 func newEnv(t *testing.T, options func(o *mirror.Options)) *env {
 	return &env{T: t, remote: newHookStore(), policy: &hookPolicy{}, disk: vfs.NewSimulated(), options: options}
 }
@@ -73,7 +76,8 @@ func (e *env) build(ctx context.Context) (*mirror.Mirror, error) {
 		}
 		return hook(op, name)
 	})
-	o := &mirror.Options{VFS: faulty, WithoutRemoteScan: true}
+	// A confirmation would hide a copy that the mirror has left stale. confirm_test.go has the default.
+	o := &mirror.Options{VFS: faulty, WithoutRemoteScan: true, WriteOnce: true}
 	if e.options != nil {
 		e.options(o)
 	}

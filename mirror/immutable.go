@@ -5,6 +5,26 @@ import "github.com/stardustdb/stardust/objectstore"
 // Options.Immutable is a promise of the caller, on which this mirror and the mirrors of other nodes skip their
 // confirmations. The mirror reports each overwrite of an immutable copy that it sees, whichever client made it.
 
+// An ImmutableNamer is an optional interface of a [Policy] that knows which of its objects never change. Those are
+// treated as if Options.Immutable named them, so their reads cost no request.
+type ImmutableNamer interface {
+	// IsImmutable reports whether the object at path is never overwritten with other bytes. It must be cheap, and
+	// must not call the mirror.
+	IsImmutable(path objectstore.Path) bool
+}
+
+// withNamesOf extends Options.Immutable, which may be nil, by the names that a policy knows to be immutable.
+func withNamesOf(policy Policy, immutable func(objectstore.Path) bool) func(objectstore.Path) bool {
+	namer, ok := policy.(ImmutableNamer)
+	switch {
+	case !ok:
+		return immutable
+	case immutable == nil:
+		return namer.IsImmutable
+	}
+	return func(path objectstore.Path) bool { return namer.IsImmutable(path) || immutable(path) }
+}
+
 func (m *Mirror) isImmutable(path objectstore.Path) bool {
 	return m.options.Immutable != nil && m.options.Immutable(path)
 }

@@ -289,7 +289,7 @@ func Open(ctx context.Context, dir string, remote objectstore.Store, policy Poli
 	if err != nil {
 		return nil, invalid(local.WrapError("find the directory", "", err))
 	}
-	m := newMirror(dir, remote, policy, options.normalize(remote))
+	m := newMirror(dir, remote, policy, options.normalize(remote, policy))
 	background, cancel := context.WithCancel(context.Background())
 	m.stopBackground = cancel
 	err = m.openDir(ctx, background, options != nil && options.Identity != "")
@@ -303,7 +303,7 @@ func Open(ctx context.Context, dir string, remote objectstore.Store, policy Poli
 
 // startBackgroundWork starts the goroutines that run until ctx ends and do not need the directory.
 func (m *Mirror) startBackgroundWork(ctx context.Context) {
-	if m.options.StreamMisses || m.options.Verify {
+	if m.options.StreamMisses || !m.options.WithoutVerification {
 		m.backgroundJobs.Go(func() { m.drafts.ExpireLoop(ctx) })
 	}
 	m.backgroundJobs.Go(func() { m.expireUploads(ctx) })
@@ -349,7 +349,7 @@ func newMirror(dir string, remote objectstore.Store, policy Policy, o Options) *
 func (m *Mirror) newDir(name string) *local.Dir {
 	o := &m.options
 	m.guardedFS.FS = o.VFS
-	dir := local.New(&m.guardedFS, name, o.Clock, o.Logger, o.MaxIdleFiles, o.Verify)
+	dir := local.New(&m.guardedFS, name, o.Clock, o.Logger, o.MaxIdleFiles, !o.WithoutVerification)
 	dir.WritesSumsFiles, dir.Index.IsImmutable = o.StorePieceSums, o.Immutable
 	if o.DiskTimeout > 0 {
 		dir.EnableTimeouts(o.DiskTimeout, o.MaxCopyDelay)
@@ -375,7 +375,7 @@ func (m *Mirror) newDir(name string) *local.Dir {
 
 func (m *Mirror) newDrafts() *draft.Table {
 	var partSize func(context.Context, objectstore.ObjectMeta, int64) (int64, error)
-	if m.options.Verify || m.options.StreamMisses { // checking multipart ETags costs a HEAD that RFC 0034 does not specify
+	if !m.options.WithoutVerification || m.options.StreamMisses { // checking multipart ETags costs a HEAD that RFC 0034 does not specify
 		partSize = func(ctx context.Context, object objectstore.ObjectMeta, number int64) (int64, error) {
 			return source.PartSize(ctx, m.remote, object, number, m.options.StallTimeout)
 		}
@@ -425,7 +425,7 @@ func (m *Mirror) stageDraft(ctx context.Context, path objectstore.Path, size int
 	switch {
 	case !m.admits(path, size):
 		return nil, draft.ErrNotKept
-	case m.options.Verify && m.staleOrDamagedPaths.has(path):
+	case !m.options.WithoutVerification && m.staleOrDamagedPaths.has(path):
 		// Do not wait for a file descriptor. Readers of a damaged copy may be waiting, and can use the remote
 		// instead.
 		return m.local.StageWithoutWaiting(ctx, path)

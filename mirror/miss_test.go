@@ -35,7 +35,7 @@ func overSlowLink(t *testing.T, test func(e *env, received *atomic.Int64), chang
 			}
 		}
 		e.policy.routeReads(mirror.ReadThrough)
-		options := &mirror.Options{VFS: e.disk, WithoutRemoteScan: true, Verify: true, StreamMisses: true, DetachDownloads: true}
+		options := &mirror.Options{VFS: e.disk, WithoutRemoteScan: true, WriteOnce: true, StreamMisses: true, DetachDownloads: true}
 		for _, change := range changes {
 			change(options)
 		}

@@ -33,7 +33,7 @@ func TestMultipartGoesToBothPlaces(t *testing.T) {
 		"an empty part in between": {[]int{1, 2, 3}, func(n int) int { return (n % 2) * 5000 }},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubbleWith(t, func(o *mirror.Options) { o.Verify = true }, func(e *env) {
+			bubble(t, func(e *env) {
 				attributes := objectstore.Attributes{ContentType: "x/y"}
 				upload, err := e.m.PutMultipart(e.Context(), "a/x", &objectstore.MultipartOptions{Attributes: attributes})
 				if err != nil {
@@ -328,7 +328,7 @@ func TestCompleteAfterAnotherThatFailed(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubbleWith(t, func(o *mirror.Options) { o.Verify = true }, func(e *env) {
+			bubble(t, func(e *env) {
 				id, err := e.m.CreateMultipart(e.Context(), "a/x", nil)
 				if err != nil {
 					t.Fatal(err)

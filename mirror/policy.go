@@ -18,14 +18,17 @@ const (
 	// ReadObserve reads from the remote, and passes the whole object to Policy.Observe before the caller gets a
 	// result. The object is held in memory meanwhile, so use this route only for small objects.
 	ReadObserve
-	// ReadLocal reads only the local copy. A miss fails with [NotLocal]. With Options.Verify or
-	// Options.StreamMisses, ReadLocal acts like ReadThrough if the mirror has dropped the copy as damaged or stale.
+	// ReadLocal reads only the local copy, and never confirms it, so it is for paths that are written once. A miss
+	// fails with [NotLocal]. It reads the object through instead if verification has dropped the copy as damaged,
+	// or with Options.StreamMisses if the mirror has dropped it as stale.
 	ReadLocal
 	// ReadRefetch downloads the whole object again, replaces the local copy,
 	// and serves the call from it.
 	ReadRefetch
-	// ReadThrough reads the local copy, and first downloads the object if there is no copy. This route is not part
-	// of RFC 0034, which leaves read-through as an open question.
+	// ReadThrough reads the local copy, and first downloads the object if there is no copy. A HEAD to the remote
+	// confirms the copy for each read, so the read is never stale, and fails if the remote does. Options.Immutable
+	// and Options.WriteOnce save that request. This route is not part of RFC 0034, which leaves read-through as an
+	// open question.
 	ReadThrough
 )
 

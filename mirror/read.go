@@ -22,8 +22,8 @@ import (
 const maxReadTries = 8
 
 // Get implements objectstore.Store. The policy's route chooses the source (RFC 0034, Reads). If the read is served
-// from a local copy, its Body is an io.ReaderAt and an io.ReadSeeker. Without
-// Options.Verify and Options.DiskTimeout, that Body is also an objectstore.FileBody.
+// from a local copy, its Body is an io.ReaderAt and an io.ReadSeeker. With
+// Options.WithoutVerification and no Options.DiskTimeout, that Body is also an objectstore.FileBody.
 func (m *Mirror) Get(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	if options == nil {
 		options = &objectstore.GetOptions{}
@@ -51,17 +51,20 @@ func (m *Mirror) Get(ctx context.Context, path objectstore.Path, options *object
 		addToCounter(&m.counters.Refetches, 1)
 		return m.getRefetched(ctx, path, options)
 	case ReadThrough:
+		if m.needsConfirmation(path, options) {
+			return m.getConfirmed(ctx, path, options)
+		}
 		return m.getReadThrough(ctx, path, options)
 	default:
 		return nil, m.wrapError(objectstore.OpGet, path, &PolicyError{path, fmt.Errorf("%v does not exist", route)})
 	}
 }
 
-// getLocal serves the ReadLocal route from the local copy. With Options.Verify or Options.StreamMisses, it reads
+// getLocal serves the ReadLocal route from the local copy. With verification or Options.StreamMisses, it reads
 // through if the mirror itself has dropped the copy.
 func (m *Mirror) getLocal(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	result, err := m.serveLocal(ctx, path, options)
-	beyondRFC := m.options.Verify || m.options.StreamMisses
+	beyondRFC := !m.options.WithoutVerification || m.options.StreamMisses
 	switch {
 	case err != nil:
 		return nil, m.wrapError(objectstore.OpGet, path, err)
@@ -148,7 +151,8 @@ func (m *Mirror) getRefetched(ctx context.Context, path objectstore.Path, option
 	return nil, m.wrapError(objectstore.OpGet, path, &NotLocal{path})
 }
 
-// getReadThrough serves the ReadThrough route from the local copy, and first downloads the object if there is no copy.
+// getReadThrough serves a read that needs no confirmation from the local copy, and first downloads the object if
+// there is no copy.
 // If the local disk fails, it reads from the remote, so that a disk failure makes reads slower but does not fail
 // them.
 func (m *Mirror) getReadThrough(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {

@@ -314,7 +314,7 @@ func TestReadThroughAsksTheRemoteForAVersionOfADeletedObject(t *testing.T) {
 }
 
 func TestRefetchOverwritesTheLocalCopyAndReturnsTheRange(t *testing.T) {
-	bubble(t, func(e *env) {
+	bubbleWith(t, unverified, func(e *env) {
 		data := big(200_000)
 		e.store("a/x", data)
 		e.fetch("a/x")
@@ -491,7 +491,7 @@ func TestObserveErrorOfAReadGoesToTheCallerAndMayBeRetried(t *testing.T) {
 func TestLocalBodyReadsSeeksAndCopies(t *testing.T) {
 	for name, verify := range map[string]bool{"plain": false, "verified": true} {
 		t.Run(name, func(t *testing.T) {
-			bubbleWith(t, func(o *mirror.Options) { o.Verify = verify }, func(e *env) {
+			bubbleWith(t, func(o *mirror.Options) { o.WithoutVerification = !verify }, func(e *env) {
 				data := big(300_000)
 				e.store("a/x", data)
 				e.fetch("a/x")
@@ -535,7 +535,7 @@ func TestLocalBodyReadsSeeksAndCopies(t *testing.T) {
 }
 
 func TestEmptyObject(t *testing.T) {
-	bubbleWith(t, func(o *mirror.Options) { o.Verify = true }, func(e *env) {
+	bubble(t, func(e *env) {
 		e.store("a/empty", "")
 		e.fetch("a/empty")
 		e.put("a/written", "")
@@ -565,7 +565,7 @@ func TestCachedFileDeletedBehindOurBackIsNotLocalAndFetchedAgain(t *testing.T) {
 }
 
 func TestFileCutBehindOurBackIsAnErrorNotAShortBody(t *testing.T) {
-	bubble(t, func(e *env) {
+	bubbleWith(t, unverified, func(e *env) {
 		e.store("a/x", big(100_000))
 		e.fetch("a/x")
 		e.disk.WriteFile(e.file(".obj"), []byte(big(50_000)))
@@ -585,7 +585,7 @@ func TestDeletedWhileBeingRead(t *testing.T) {
 
 func testDeletedWhileBeingRead(t *testing.T, verify bool) {
 	t.Helper()
-	bubbleWith(t, func(o *mirror.Options) { o.Verify = verify }, func(e *env) {
+	bubbleWith(t, func(o *mirror.Options) { o.WithoutVerification = !verify }, func(e *env) {
 		data := big(100_000)
 		e.put("a/x", data)
 		result, err := e.m.Get(e.Context(), "a/x", nil)

@@ -15,15 +15,15 @@ import (
 	"github.com/stardustdb/stardust/objectstore/retry"
 )
 
-// Other clients may overwrite an object. The mirror normally does not contact the remote before it reads a copy,
-// but it checks every response of the remote that passes through it:
+// Other clients may overwrite an object. Some reads do not confirm their copy (confirm.go), and a stale copy wastes
+// space, so the mirror also checks every response of the remote that passes through it:
 //
 //   - The response to a GET or HEAD is proof. A copy or draft that contradicts the response is dropped before the
 //     caller gets the response.
 //   - An entry of a listing is only a hint, and so is a caller's If-Match. Some stores format an ETag differently
 //     in listings, and a listing page may be older than the copy. A HEAD then decides.
 //
-// A read on the route ReadThrough first sends a HEAD for a copy that is not trusted (local.Trust):
+// Even with Options.WriteOnce, a ReadThrough first sends a HEAD for a copy that is not trusted (local.Trust):
 //
 //   - A copy is unconfirmed if the scan's listing lacks its object. With Options.ConfirmRecovered, every copy that
 //     Open finds starts as unconfirmed.
@@ -112,10 +112,8 @@ func (m *Mirror) headAndCompare(ctx context.Context, path objectstore.Path) (*ob
 
 // checkFreshnessWithTimeout calls [Mirror.Confirm], and fails if the remote does not respond within limit.
 func (m *Mirror) checkFreshnessWithTimeout(ctx context.Context, path objectstore.Path, extensions objectstore.Extensions, limit time.Duration) error {
-	call := source.WithStallTimeout(ctx, limit)
-	defer call.Stop()
-	_, err := m.Confirm(call, path, &objectstore.GetOptions{Extensions: extensions})
-	return source.WrapStallError(call, err)
+	_, err := m.confirmWithin(ctx, limit, path, &objectstore.GetOptions{Extensions: extensions})
+	return err
 }
 
 // checkFreshnessBeforeRead sends a HEAD for a copy that is not trusted, and drops the copy if it is stale. It returns
@@ -209,72 +207,6 @@ func (m *Mirror) Revalidate(ctx context.Context, path objectstore.Path) (grown b
 		return false, nil
 	}
 	return err == nil && now.Meta.Size > e.Size, err
-}
-
-// Confirm sends a HEAD to the remote if the mirror holds or is receiving bytes of the object, and returns the
-// response. After Confirm has succeeded, no read gets an older version. If the mirror has no bytes and expects
-// none, Confirm returns nil without a remote call, since any later read must then go to the remote. It uses only
-// Version and Extensions of options, which may be nil. It returns the remote's errors, and may be called
-// concurrently.
-func (m *Mirror) Confirm(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
-	// Check for a draft before checking for a copy, since the draft may become the copy in between.
-	if m.drafts.Find(path) == nil && m.hasNoCopyOrOperation(path) {
-		return nil, nil
-	}
-	options = cmp.Or(options, &objectstore.GetOptions{})
-	e, trust := m.local.Index.Get(path), m.local.Index.TrustOf(path)
-	now, err := m.staleCheckingRemote.Get(ctx, path, &objectstore.GetOptions{
-		Head: true, Version: options.Version, Extensions: objectstore.WithExtension(options.Extensions, objectstore.AskChecksum{}),
-	})
-	if err == nil && e != nil && options.Version == "" && hasOutdatedMetadata(path, e, trust, now) {
-		m.tryUpdateMetadata(ctx, path, e, now)
-	}
-	return now, err
-}
-
-// Confirmed is an extension for a Get whose caller has just called [Mirror.Confirm]. It makes the mirror skip its
-// own confirming HEAD.
-type Confirmed struct{}
-
-// GetMissing serves a read that neither a local copy nor a running download can serve, with one GET to the remote.
-// Such a read needs no [Mirror.Confirm]. GetMissing returns nil and no error for any other read, and always without
-// Options.StreamMisses. options must not be nil. It returns the remote's errors, and may be called concurrently.
-func (m *Mirror) GetMissing(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (answer *objectstore.GetResult, _ error) {
-	route, err := m.policy.ReadRoute(path, options)
-	streams := err == nil && route == ReadThrough && m.options.StreamMisses && !options.Head && !m.closed.Load()
-	if !streams || !m.hasOnlyUnusableLocalState(path, options) {
-		return nil, nil
-	}
-	addToCounter(&m.counters.ReadThroughs, 1)
-	if m.local.Contains(path) || options.Version != "" {
-		return m.staleCheckingRemote.Get(ctx, path, options)
-	}
-	x := m.newMiss(path, options)
-	defer func() { x.handOver(answer) }()
-	x.draft = m.drafts.Acquire(path)
-	defer m.drafts.Release(x.draft)
-	if isWholeObjectRead(options) && x.draft.TryBeginPendingGet() {
-		defer x.draft.EndPendingGet(ctx)
-	}
-	return x.fromRemote(ctx)
-}
-
-// hasOnlyUnusableLocalState reports whether path has a copy, a draft or a queued operation, but none that can serve a
-// read with these options.
-func (m *Mirror) hasOnlyUnusableLocalState(path objectstore.Path, options *objectstore.GetOptions) bool {
-	d, e := m.drafts.Find(path), m.local.Index.Get(path)
-	switch {
-	case e != nil:
-		otherVersion := options.Version != "" && options.Version != e.Version()
-		otherETag := options.IfMatch != "" && !objectstore.MatchETag(options.IfMatch, e.ETag())
-		return otherVersion || otherETag
-	case d != nil:
-		coming := isWholeObjectRead(options) && d.HasPendingGet()
-		offered, _ := d.CanServe(options)
-		available := coming || offered
-		return options.Version != "" || !available
-	}
-	return !m.pathQueues.IsIdle(path)
 }
 
 // hasOutdatedMetadata reports whether the copy e has the object's current bytes, but a different last-modified time

@@ -205,7 +205,7 @@ func TestByDefaultALocalReadDoesNotWaitForTheRemoteAfterAnOverwrite(t *testing.T
 }
 
 func TestRefreshedMetadataOutlastsARestart(t *testing.T) {
-	bubbleWith(t, verifying, func(e *env) {
+	bubble(t, func(e *env) {
 		e.put("x", "bytes")
 		e.remote.body = func(_ call, result *objectstore.GetResult) { result.Attributes.ContentType = "text/new" }
 		e.m.Refresh(e.Context(), "x")

@@ -317,7 +317,7 @@ func TestStartupRemovesInvalidEntries(t *testing.T) {
 }
 
 func TestSizePreservingCorruptionPassesStartup(t *testing.T) {
-	bubble(t, func(e *env) {
+	bubbleWith(t, unverified, func(e *env) {
 		e.put("a/x", "bytes")
 		e.close()
 		e.damage(".x.obj", 0)

@@ -120,7 +120,7 @@ func lossyBubble(t *testing.T, test func(t *testing.T, e *env, remote *lossy, m 
 			synctest.Test(t, func(t *testing.T) {
 				e := newEnv(t, nil)
 				remote := &lossy{hookStore: e.remote}
-				m, err := mirror.Open(t.Context(), dir, remote, e.policy, &mirror.Options{VFS: e.disk.Program(), WithoutRemoteScan: true})
+				m, err := mirror.Open(t.Context(), dir, remote, e.policy, &mirror.Options{VFS: e.disk.Program(), WriteOnce: true, WithoutRemoteScan: true})
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -481,7 +481,7 @@ func testLostAnswer(t *testing.T, lose func(conn *net.TCPConn, r *http.Request),
 	if err != nil {
 		t.Fatal(err)
 	}
-	m, err := mirror.Open(t.Context(), t.TempDir(), remote, &mirror.KeepAll{WithoutWarming: true}, &mirror.Options{
+	m, err := mirror.Open(t.Context(), t.TempDir(), remote, &mirror.KeepAll{WithoutWarming: true}, &mirror.Options{WriteOnce: true, 
 		Backoff: objectstore.Backoff{Init: 1, Max: 1}, WithoutRemoteScan: true,
 	})
 	if err != nil {

@@ -17,10 +17,8 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-func verifying(o *mirror.Options) { o.Verify = true }
-
 func TestVerifiedReadHealsADamagedBlockInsideTheRead(t *testing.T) {
-	bubbleWith(t, verifying, func(e *env) {
+	bubble(t, func(e *env) {
 		data := big(500_000)
 		e.store("a/x", data)
 		e.fetch("a/x")
@@ -46,7 +44,7 @@ func TestVerifiedReadHealsADamagedBlockInsideTheRead(t *testing.T) {
 // A read of many blocks at once finds damage in any of them, and the bytes of one
 // that ends within a block are checked, too.
 func TestALongVerifiedReadHealsDamageWhereverItIs(t *testing.T) {
-	bubbleWith(t, verifying, func(e *env) {
+	bubble(t, func(e *env) {
 		data := big(700_001)
 		e.store("a/x", data)
 		e.fetch("a/x")
@@ -79,7 +77,7 @@ func TestALongVerifiedReadHealsDamageWhereverItIs(t *testing.T) {
 }
 
 func TestVerifiedReadOfAnUntouchedBlockDoesNotRefetch(t *testing.T) {
-	bubbleWith(t, verifying, func(e *env) {
+	bubble(t, func(e *env) {
 		data := big(500_000)
 		e.put("a/x", data)
 		e.damage(".x.obj", 0)
@@ -93,7 +91,7 @@ func TestVerifiedReadOfAnUntouchedBlockDoesNotRefetch(t *testing.T) {
 }
 
 func TestDamageIsNoticedByEveryReadNotOnlyTheFirst(t *testing.T) {
-	bubbleWith(t, verifying, func(e *env) {
+	bubble(t, func(e *env) {
 		data := big(500_000)
 		e.store("a/x", data)
 		e.fetch("a/x")
@@ -121,7 +119,7 @@ func TestVerificationHealsWhatAPowerCutLeaves(t *testing.T) {
 	for name, fate := range map[string]vfs.Fate{"zeroed": vfs.Zeroed, "empty": vfs.Empty, "cut": vfs.Cut} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				e := newEnv(t, verifying)
+				e := newEnv(t, nil)
 				e.open()
 				data := big(200_000)
 				e.put("a/x", data)
@@ -152,7 +150,7 @@ func Test500ReadersOfADamagedCopyMakeAtMostThreeGETs(t *testing.T) {
 	for _, streaming := range []bool{false, true} {
 		for _, together := range []bool{false, true} {
 			for size, at := range map[int]int64{300_000: 100, 3_000_000: 2_900_000} {
-				bubbleWith(t, func(o *mirror.Options) { o.Verify, o.StreamMisses, o.DetachDownloads = true, streaming, streaming }, func(e *env) {
+				bubbleWith(t, func(o *mirror.Options) { o.StreamMisses, o.DetachDownloads = streaming, streaming }, func(e *env) {
 					gets := e.readDamaged(big(size), at, together)
 					if gets > 3 {
 						t.Errorf("streaming %v, together %v, damage at %d: %d GETs", streaming, together, at, gets)
@@ -203,7 +201,7 @@ func (e *env) readDamaged(data string, at int64, together bool) int {
 }
 
 func TestReadersThatFindTheDamageLaterDoNotDropTheNewCopy(t *testing.T) {
-	bubbleWith(t, verifying, func(e *env) {
+	bubble(t, func(e *env) {
 		data := big(300_000)
 		e.store("a/x", data)
 		e.fetch("a/x")
@@ -232,7 +230,7 @@ func TestReadersThatFindTheDamageLaterDoNotDropTheNewCopy(t *testing.T) {
 }
 
 func TestDamageThatCannotBeHealedIsAnErrorNotWrongBytes(t *testing.T) {
-	bubbleWith(t, verifying, func(e *env) {
+	bubble(t, func(e *env) {
 		e.put("a/x", big(100_000))
 		e.unstore("a/x")
 		e.damage(".x.obj", 5)
@@ -254,7 +252,7 @@ func TestWritesFromDamagedCopiesDoNotWaitForEachOther(t *testing.T) {
 		"crosswise":   {"a/x": "a/y", "a/y": "a/x"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubbleWith(t, verifying, func(e *env) {
+			bubble(t, func(e *env) {
 				data := big(200_000)
 				for path := range sources {
 					e.store(path, data)
@@ -303,7 +301,7 @@ func TestHealEndsWithTheCallersContextAndWithClose(t *testing.T) {
 		"close":   func(_ context.CancelFunc, body io.Closer) { _ = body.Close() },
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubbleWith(t, verifying, func(e *env) {
+			bubble(t, func(e *env) {
 				e.put("a/x", big(100_000))
 				e.damage(".x.obj", 5)
 				open := e.gateOn("get", "a/x")
@@ -333,7 +331,7 @@ func TestHealEndsWithTheCallersContextAndWithClose(t *testing.T) {
 }
 
 func TestCopyWithoutChecksumsIsReplacedWhenVerificationIsOn(t *testing.T) {
-	bubbleWith(t, verifying, func(e *env) {
+	bubble(t, func(e *env) {
 		e.put("a/x", "bytes")
 		e.close()
 		if err := e.disk.Remove(dir + "/INDEX"); err != nil {
@@ -352,7 +350,7 @@ func TestCopyWithoutChecksumsIsReplacedWhenVerificationIsOn(t *testing.T) {
 
 func TestVerifiedBodiesAreNotSentByTheKernel(t *testing.T) {
 	for _, verify := range []bool{false, true} {
-		m, err := mirror.Open(t.Context(), t.TempDir(), newHookStore(), &hookPolicy{}, &mirror.Options{Verify: verify})
+		m, err := mirror.Open(t.Context(), t.TempDir(), newHookStore(), &hookPolicy{}, &mirror.Options{WithoutVerification: !verify})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -381,7 +379,7 @@ func TestVerifiedBodiesAreNotSentByTheKernel(t *testing.T) {
 }
 
 func TestEachFileBodyHasAFileOfItsOwn(t *testing.T) {
-	m, err := mirror.Open(t.Context(), t.TempDir(), newHookStore(), &hookPolicy{}, nil)
+	m, err := mirror.Open(t.Context(), t.TempDir(), newHookStore(), &hookPolicy{}, &mirror.Options{WithoutVerification: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -454,7 +452,7 @@ func TestVerifyNamesTheDamagedCopies(t *testing.T) {
 
 func TestAReadOfADamagedCopyFailsOnlyIfBytesThatWereTakenBackWereWrong(t *testing.T) {
 	for _, wrong := range []bool{false, true} {
-		bubbleWith(t, verifying, func(e *env) {
+		bubble(t, func(e *env) {
 			data := big(200_000)
 			e.put("a/x", data)
 			e.damage(".x.obj", 5)
@@ -508,7 +506,7 @@ type meteredWriter struct {
 // options makes a verifying mirror use the disk.
 func (d *meteredDisk) options(o *mirror.Options) {
 	d.FS = o.VFS
-	o.VFS, o.Verify, o.StorePieceSums, o.StreamMisses, o.KeepUploads = d, true, true, true, true
+	o.VFS, o.StorePieceSums, o.StreamMisses, o.KeepUploads = d, true, true, true
 }
 
 func (d *meteredDisk) Open(name string) (vfs.File, error) {

@@ -18,7 +18,7 @@ import (
 
 // Verify reads every local copy, in path order, and compares it with its block checksums. It yields each path with
 // nil or an error: a [Local] for a damaged copy, or a [NotLocal] if the copy was removed meanwhile. It repairs
-// nothing. To repair a copy, evict and fetch its path, or read it with Options.Verify.
+// nothing. To repair a copy, evict and fetch its path, or let a verified read meet the damage.
 func (m *Mirror) Verify(ctx context.Context) iter.Seq2[objectstore.Path, error] {
 	return m.checkEachCopy(ctx, m.verify)
 }

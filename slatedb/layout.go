@@ -167,3 +167,10 @@ func WALPath(root objectstore.Path, id uint64) objectstore.Path {
 func IsBoundary(path objectstore.Path) bool {
 	return strings.HasSuffix(string(path), ".boundary") && objectstore.Path(path.Parent()).Base() == "gc"
 }
+
+// IsImmutable reports whether a path is that of a compacted SST. Its name is a ULID, so it never gets other bytes.
+// SlateDB's numbered names are used again if a database is restored or created again.
+func IsImmutable(path objectstore.Path) bool {
+	name, ok := ParseName(path)
+	return ok && name.Kind == KindCompacted
+}

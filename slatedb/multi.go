@@ -53,12 +53,13 @@ type MultiPolicy struct {
 }
 
 var (
-	_ mirror.Policy       = (*MultiPolicy)(nil)
-	_ mirror.LocalWatcher = (*MultiPolicy)(nil)
-	_ mirror.Grouper      = (*MultiPolicy)(nil)
-	_ mirror.Admitter     = (*MultiPolicy)(nil)
-	_ mirror.PathLimiter  = (*MultiPolicy)(nil)
-	_ mirror.SpaceMaker   = (*MultiPolicy)(nil)
+	_ mirror.Policy         = (*MultiPolicy)(nil)
+	_ mirror.LocalWatcher   = (*MultiPolicy)(nil)
+	_ mirror.ImmutableNamer = (*MultiPolicy)(nil)
+	_ mirror.Grouper        = (*MultiPolicy)(nil)
+	_ mirror.Admitter       = (*MultiPolicy)(nil)
+	_ mirror.PathLimiter    = (*MultiPolicy)(nil)
+	_ mirror.SpaceMaker     = (*MultiPolicy)(nil)
 )
 
 // database is what a MultiPolicy knows of one database.
@@ -298,6 +299,9 @@ func (m *MultiPolicy) routeSSTRead(path objectstore.Path, name Name) mirror.Read
 	}
 	return route
 }
+
+// IsImmutable implements mirror.ImmutableNamer, so that the read of an SST costs no request.
+func (*MultiPolicy) IsImmutable(path objectstore.Path) bool { return IsImmutable(path) }
 
 // PutRoute implements mirror.Policy.
 func (m *MultiPolicy) PutRoute(path objectstore.Path, options *objectstore.PutOptions) (mirror.WriteRoute, error) {

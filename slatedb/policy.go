@@ -45,7 +45,10 @@ type Policy struct {
 	readsCheckpoints func() bool
 }
 
-var _ mirror.Policy = (*Policy)(nil)
+var (
+	_ mirror.Policy         = (*Policy)(nil)
+	_ mirror.ImmutableNamer = (*Policy)(nil)
+)
 
 // PolicyStatus says what a policy has seen.
 type PolicyStatus struct {

@@ -63,6 +63,9 @@ func (p *Policy) ReadRoute(path objectstore.Path, options *objectstore.GetOption
 	}
 }
 
+// IsImmutable implements mirror.ImmutableNamer, so that the read of an SST costs no request on any route.
+func (*Policy) IsImmutable(path objectstore.Path) bool { return IsImmutable(path) }
+
 // PutRoute implements mirror.Policy (RFC 0034, Routing). It refuses an update
 // of a mirrored SST with ErrMutableSST.
 func (p *Policy) PutRoute(path objectstore.Path, options *objectstore.PutOptions) (mirror.WriteRoute, error) {

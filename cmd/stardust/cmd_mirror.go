@@ -133,7 +133,7 @@ func (f *mirrorFlags) withMaintainer(ctx context.Context, e *env, fn func(sideca
 
 // open opens the mirror and calls fn with it.
 func (f *mirrorFlags) open(ctx context.Context, e *env, policy mirror.Policy, fn func(*mirror.Mirror) error) error {
-	return f.openWith(ctx, e, policy, mirror.Options{WithoutRemoteScan: true, Verify: true, Logger: e.Logger()}, fn)
+	return f.openWith(ctx, e, policy, mirror.Options{WithoutRemoteScan: true, Logger: e.Logger()}, fn)
 }
 
 // openWith opens the mirror with the given options, completed from the flags, and calls fn with the
@@ -153,6 +153,26 @@ func (f *mirrorFlags) openWith(ctx context.Context, e *env, policy mirror.Policy
 		}()
 		return fn(m)
 	})
+}
+
+// writeOnceFlags say whether the reads of a mirror may skip their confirmation.
+type writeOnceFlags struct {
+	writeOnce  bool
+	consistent bool // asks for the default
+}
+
+func (f *writeOnceFlags) addFlags(cmd *cobra.Command) {
+	flags := cmd.Flags()
+	flags.BoolVar(&f.writeOnce, "write-once", false, "promise that no other client overwrites or deletes objects, so that copies are read without asking the bucket")
+	flags.BoolVar(&f.consistent, "consistent", false, "have the bucket confirm each copy before it is read, which is the default")
+	flags.Lookup("consistent").Hidden = true
+}
+
+func (f *writeOnceFlags) check() error {
+	if f.consistent && f.writeOnce {
+		return ui.Usagef("--consistent and --write-once exclude each other: leave out both if other clients change objects")
+	}
+	return nil
 }
 
 // policyFlags say what a mirror keeps.

@@ -20,7 +20,7 @@ type mirrorMountFlags struct {
 	refresh    time.Duration
 	unchecked  bool
 	allowOther bool
-	consistent bool // --consistent is accepted only to refuse it with a reason
+	promise    writeOnceFlags
 }
 
 func newMirrorMountCommand(e *env) *cobra.Command {
@@ -30,8 +30,11 @@ func newMirrorMountCommand(e *env) *cobra.Command {
 		Short: "Mount a bucket as a directory, read-only, through its mirror",
 		Long: `Mount a bucket read-only at DIR using FUSE, until SIGINT, SIGTERM or umount. Names
 come from the bucket, and content through the mirror in --dir. Objects that the
-policy keeps are fetched once, in full, and then read from local disk. See
-docs/mirror.md for keys that are not valid paths.`,
+policy keeps are fetched once, in full, and then read from local disk.
+
+The bucket confirms a file's copy each time the file is opened, unless the file is
+one of SlateDB's SSTs or you pass --write-once. See docs/mirror.md for keys that are
+not valid paths.`,
 		Example: `  stardust mirror mount --upstream s3://bucket --dir /var/lib/mirror --policy lru --limit 10GiB /mnt/bucket
   stardust mirror mount --upstream s3://bucket --dir /var/lib/mirror --policy all --prefix models/ /mnt/bucket`,
 		Args: requireArguments(1, 1),
@@ -42,8 +45,8 @@ docs/mirror.md for keys that are not valid paths.`,
 			if err := f.policy.check(cmd); err != nil {
 				return err
 			}
-			if f.consistent {
-				return ui.Usagef("--consistent: a mount cannot promise that, since the kernel answers reads from its cache; use mirror serve --consistent")
+			if err := f.promise.check(); err != nil {
+				return err
 			}
 			if f.refresh < 0 {
 				return ui.Usagef("--refresh %v: it cannot be negative", f.refresh)
@@ -55,12 +58,12 @@ docs/mirror.md for keys that are not valid paths.`,
 	f.addFlags(cmd)
 	f.policy.addFlags(cmd)
 	f.policy.addIdleFlags(cmd)
+	f.promise.addFlags(cmd)
 	flags := cmd.Flags()
 	flags.DurationVar(&f.scan, "scan-interval", 0, "how often to look for objects deleted upstream (0: 10m, negative: never)")
 	flags.DurationVar(&f.refresh, "refresh", storemount.DefaultRefresh, "how long to cache names and sizes")
 	flags.BoolVar(&f.unchecked, "no-verification", false, "do not verify local copies on read")
 	flags.BoolVar(&f.allowOther, "allow-other", false, "allow access by other users")
-	flags.BoolVar(&f.consistent, "consistent", false, "refused: only mirror serve can have every read confirmed")
 	return cmd
 }
 
@@ -84,7 +87,8 @@ func (f *mirrorMountFlags) run(ctx context.Context, e *env, dir string) error {
 		return err
 	}
 	options := mirror.Options{
-		RemoteScanInterval: max(f.scan, 0), WithoutRemoteScan: f.scan < 0, Verify: !f.unchecked, Logger: e.ServiceLogger(),
+		RemoteScanInterval: max(f.scan, 0), WithoutRemoteScan: f.scan < 0, Logger: e.ServiceLogger(),
+		WithoutVerification: f.unchecked, WriteOnce: f.promise.writeOnce, Immutable: slatedb.IsImmutable,
 		StreamMisses: true, DetachDownloads: true, RecreateDir: true, ScanAcrossFolders: true, Retention: retentionOf(policy),
 		DiskTimeout: sidecar.DefaultDiskTimeout, MaxCopyDelay: sidecar.DefaultCopyDelay, ConfirmRecovered: f.policy.name != "slatedb",
 	}

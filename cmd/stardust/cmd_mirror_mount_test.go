@@ -14,6 +14,7 @@ import (
 
 	"github.com/oklog/ulid/v2"
 
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/s3test"
 	"github.com/stardustdb/stardust/objectstore"
@@ -111,6 +112,33 @@ func TestAMountMirrorsTheDatabasesThatMatchARootPattern(t *testing.T) {
 		copies, err := filepath.Glob(filepath.Join(dir, "m", fmt.Sprintf("%x.*.sst.obj", md5.Sum([]byte("/"+root+"/compacted")))))
 		if err != nil || len(copies) != want {
 			t.Errorf("%s has %d copies: %v", root, len(copies), err)
+		}
+	}
+}
+
+func TestAFileThatIsOpenedInAMountIsCurrentUnlessItIsWriteOnce(t *testing.T) {
+	need.Ask(t, need.FUSE)
+	const script = `cat b/replaced b/held b/deleted >/dev/null; exec 3<b/held
+		for name in replaced held; do echo newer >next; mv next up/$name; done; rm up/deleted
+		cat b/replaced b/held - <&3; cat b/deleted 2>/dev/null || echo gone`
+	for flag, want := range map[string]string{
+		"--policy=all": "newer\nnewer\nold\ngone\n",
+		"--write-once": "old\nold\nold\nold\n",
+	} {
+		dir := t.TempDir()
+		old := &fstest.MapFile{Data: []byte("old\n")}
+		kit.Must(t, os.CopyFS(dir, fstest.MapFS{"up/replaced": old, "up/held": old, "up/deleted": old, "b": {Mode: os.ModeDir}}))
+		if code, _, stderr := stardustCommand(t, dir, "mirror", "warm", "--upstream", "./up", "--dir", "m"); code != 0 {
+			t.Fatal(stderr)
+		}
+		p := start(t, dir, "mirror", "mount", "--upstream", "./up", "--dir", "m", "--refresh", "1h", "--scan-interval=-1s", flag, "b")
+		p.expect(t, "mounted ")
+		if out, err := scriptOutput(t, dir, script); err != nil || out != want {
+			t.Errorf("%s: %v, got %q, want %q", flag, err, out, want)
+		}
+		kit.Must(t, p.Process.Signal(syscall.SIGTERM))
+		if code, stderr := p.end(t); code != 0 {
+			t.Errorf("exit code %d: %s", code, stderr)
 		}
 	}
 }

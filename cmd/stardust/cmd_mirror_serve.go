@@ -31,24 +31,22 @@ const (
 // serveFlags are the flags of mirror serve.
 type serveFlags struct {
 	mirrorFlags
-	listen     string
-	bucket     string
-	accessKey  string
-	anonymous  bool
-	readOnly   bool
-	writeOnce  bool
-	consistent bool
-	immutable  []string
-	strict     bool // --no-outage-fallback
-	region     string
-	certFile   string
-	keyFile    string
-	poll       time.Duration
-	unchecked  bool
-	requests   int
-	calls      int
-	bandwidth  byteSize
-	origins    []string
+	listen    string
+	bucket    string
+	accessKey string
+	anonymous bool
+	readOnly  bool
+	promise   writeOnceFlags
+	immutable []string
+	region    string
+	certFile  string
+	keyFile   string
+	poll      time.Duration
+	unchecked bool
+	requests  int
+	calls     int
+	bandwidth byteSize
+	origins   []string
 }
 
 func newMirrorServeCommand(e *env) *cobra.Command {
@@ -60,10 +58,10 @@ func newMirrorServeCommand(e *env) *cobra.Command {
 here instead of at the bucket. With --policy slatedb the program is a SlateDB in any
 language, and every read of a compacted SST is local.
 
-Give one of two modes. With --consistent, the bucket confirms every read, so none is
-stale; SlateDB's SSTs need no confirming, nor do keys that match --immutable. With
+The bucket confirms each read of a copy with a HEAD request, so no read is stale.
+SlateDB's SSTs need no confirming, nor do keys that match --immutable. With
 --write-once, you promise that no other client changes objects, and copies answer by
-themselves.
+themselves, even while the bucket is down.
 
 Clients sign with the endpoint's own keys: the access key is --access-key or
 $` + envAccessKey + `, the secret key $` + envSecretKey + `. If neither is set,
@@ -71,11 +69,12 @@ a pair is generated and printed. Upstream credentials come from the standard AWS
 sources.
 
 The endpoint also serves /healthz, /readyz (200 once warming has ended), /metrics (Prometheus:
-requests, the mirror, and upstream calls), /status and /status.json. --verbose logs
-every request and every upstream call. On SIGINT or SIGTERM, the server finishes
-active requests and exits.`,
-		Example: `  stardust mirror serve --upstream s3://bucket --dir /var/lib/mirror --policy slatedb --root db --consistent
-  stardust mirror serve --upstream s3://bucket --dir /var/lib/mirror --policy slatedb --root 'tenants/*' --consistent
+requests, the mirror, and upstream calls), /status and /status.json. These pages
+show names and errors only if you give the two keys as user name and password.
+--verbose logs every request and every upstream call. On SIGINT or SIGTERM, the
+server finishes active requests and exits.`,
+		Example: `  stardust mirror serve --upstream s3://bucket --dir /var/lib/mirror --policy slatedb --root db
+  stardust mirror serve --upstream s3://bucket --dir /var/lib/mirror --policy slatedb --root 'tenants/*'
   stardust mirror serve --upstream file:///srv/objects --dir /var/lib/mirror --policy lru --limit 10GiB --write-once`,
 		Args: requireArguments(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -85,7 +84,7 @@ active requests and exits.`,
 			if err := f.policy.check(cmd); err != nil {
 				return err
 			}
-			if err := f.checkMode(); err != nil {
+			if err := cmp.Or(f.promise.check(), f.checkImmutable()); err != nil {
 				return err
 			}
 			if f.requests < 0 {
@@ -103,16 +102,16 @@ active requests and exits.`,
 	f.addFlags(cmd)
 	f.policy.addFlags(cmd)
 	f.policy.addIdleFlags(cmd)
+	f.promise.addFlags(cmd)
 	flags := cmd.Flags()
 	flags.StringVar(&f.listen, "listen", "127.0.0.1:9000", "address to listen on; a non-loopback address needs --tls-cert and --tls-key")
 	flags.StringVar(&f.bucket, "bucket", "mirror", "bucket name that clients use")
 	flags.StringVar(&f.accessKey, "access-key", "", "access key that clients sign with; overrides the environment")
 	flags.BoolVar(&f.anonymous, "anonymous", false, "also serve unsigned requests; only on loopback addresses")
 	flags.BoolVar(&f.readOnly, "read-only", false, "refuse every request that would change the bucket")
-	flags.BoolVar(&f.consistent, "consistent", false, "have the bucket confirm every read, so that none is stale; reads fail in an outage")
-	flags.StringArrayVar(&f.immutable, "immutable", nil, "with --consistent: keys that match this glob never get other content, and need no confirming; an overwrite is reported; may be repeated")
-	flags.BoolVar(&f.writeOnce, "write-once", false, "no other client overwrites or deletes objects: copies also answer HEADs and conditional GETs")
-	flags.BoolVar(&f.strict, "no-outage-fallback", false, "without a mode: in an outage, fail HEADs and conditional GETs instead of answering from a copy")
+	flags.StringArrayVar(&f.immutable, "immutable", nil, "keys that match this glob never get other content, and need no confirming; an overwrite is reported; may be repeated")
+	flags.Bool("no-outage-fallback", false, "has no effect: no unconfirmed copy answers in an outage")
+	flags.Lookup("no-outage-fallback").Hidden = true
 	flags.StringVar(&f.region, "region", "us-east-1", "region for S3 signatures")
 	flags.StringArrayVar(&f.origins, "cors-origin", nil, "let web pages from this origin, such as https://example.com, use the bucket with their keys; may be repeated")
 	flags.StringVar(&f.certFile, "tls-cert", "", "TLS certificate chain file")
@@ -121,7 +120,7 @@ active requests and exits.`,
 	flags.DurationVar(&f.scan, "scan-interval", 0, "how often to look for objects deleted upstream (0: 10m, negative: never)")
 	flags.BoolVar(&f.unchecked, "no-verification", false, "do not verify local copies on read")
 	flags.IntVar(&f.requests, "max-requests", 0, "maximum concurrent requests (0: 512)")
-	flags.IntVar(&f.calls, "upstream-calls", 0, "maximum concurrent upstream calls, for reads and writes separately, and with a mode for HEADs (0: no limit)")
+	flags.IntVar(&f.calls, "upstream-calls", 0, "maximum concurrent upstream calls, for GETs, HEADs and writes separately (0: no limit)")
 	flags.Var(byteRate{&f.bandwidth}, "upstream-bandwidth", "maximum bytes per second to and from the upstream, such as 50MiB (default: no limit)")
 	return cmd
 }
@@ -171,23 +170,13 @@ func serveMirror(ctx context.Context, e *env, f *serveFlags) (err error) {
 	if f.anonymous && !f.readOnly {
 		fmt.Fprintf(e.Err, "with --anonymous, every user of this machine can write and delete the objects of %s; --read-only prevents that\n", open.Redacted(f.upstream))
 	}
-	if options.AnswersInOutages() {
-		fmt.Fprintln(e.Err, "if another client changes an object, a read can get the old one, and a move in an outage can lose a file; "+
-			"--consistent prevents that, and --write-once says that no other client changes objects")
-	}
 	e.FlushErr() // the keys and warnings are out before the first answer
 	return s3.NewServer(s, serverOptions).Serve(ctx, listener)
 }
 
-// checkMode refuses modes that contradict each other, and malformed patterns.
-func (f *serveFlags) checkMode() error {
-	if f.consistent && f.writeOnce {
-		return ui.Usagef("--consistent and --write-once exclude each other: give --consistent if other clients change objects")
-	}
+// checkImmutable refuses malformed patterns.
+func (f *serveFlags) checkImmutable() error {
 	for i, glob := range f.immutable {
-		if !f.consistent {
-			return ui.Usagef("--immutable needs --consistent")
-		}
 		if glob == "" || strings.Contains(glob, "://") || !doublestar.ValidatePattern(glob) {
 			return ui.Usagef("--immutable %q: must be a glob of keys below the upstream URL, such as 'blobs/**'", glob)
 		}
@@ -217,7 +206,7 @@ func (f *serveFlags) options(e *env, store objectstore.Store, credentials map[st
 		Upstream: store, Dir: f.dir, Bucket: f.bucket,
 		Credentials: credentials, Anonymous: f.anonymous, Region: f.region, CORSOrigins: f.origins,
 		WithoutVerification: f.unchecked, ReadOnly: f.readOnly,
-		Consistent: f.consistent, Immutable: f.immutable, WriteOnce: f.writeOnce, WithoutOutageFallback: f.strict,
+		Immutable: f.immutable, WriteOnce: f.promise.writeOnce,
 		Mirror: mirror.Options{
 			Identity: f.identity, DownloadConcurrency: f.downloads, RemoteScanInterval: max(f.scan, 0), WithoutRemoteScan: f.scan < 0,
 		},

@@ -123,7 +123,12 @@ func (s *served) client(secret string) *awss3.Client {
 // page gets one of the endpoint's pages.
 func (s *served) page(name string) (code int, text string) {
 	s.t.Helper()
-	response, err := s.http.Get(s.url + "/" + name)
+	request, err := http.NewRequestWithContext(s.t.Context(), http.MethodGet, s.url+"/"+name, nil)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	request.SetBasicAuth(s.access, serveSecret)
+	response, err := s.http.Do(request)
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -512,17 +517,6 @@ func TestWithWriteOnceACopyAnswersAHEAD(t *testing.T) {
 		got := s.unsigned("HEAD", "object")
 		if got != want {
 			t.Errorf("write-once %v: a HEAD of an object that left the bucket got %d, want %d", writeOnce, got, want)
-		}
-	}
-}
-
-func TestASidecarSaysAtItsStartIfCopiesAnswerInAnOutage(t *testing.T) {
-	for flag, risky := range map[string]bool{"--policy=all": true, "--no-outage-fallback": false, "--write-once": false, "--consistent": false, "--policy=slatedb": false} {
-		s := serve(t, upstreamDir(t, "object"), "--upstream", "./up", flag)
-		s.waitReady()
-		s.stop()
-		if strings.Contains(s.said.String(), "--consistent prevents that") != risky {
-			t.Errorf("with %s it said %q; a warning: want %v", flag, &s.said, risky)
 		}
 	}
 }

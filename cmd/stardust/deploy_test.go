@@ -44,7 +44,7 @@ func TestWhatIsDeployedCanBeStarted(t *testing.T) {
 	const unit = "stardust-mirror.service"
 	flags := strings.Replace(read(unit, "ExecStart=/usr/local/bin/stardust mirror serve "), "$MIRROR_FLAGS", read(unit, "#   MIRROR_FLAGS="), 1)
 	sidecar := newMirrorServeCommand(newEnv())
-	if err := sidecar.ParseFlags(strings.Fields(flags)); err != nil || !sidecar.Flags().Changed("consistent") {
+	if err := sidecar.ParseFlags(strings.Fields(flags)); err != nil || !sidecar.Flags().Changed("upstream") {
 		t.Errorf("%s: %q: %v", unit, flags, err)
 	}
 }

@@ -30,14 +30,14 @@ func sidecarOf(upstream *caller, flags string) (*served, *caller) {
 	return s, p.signingAs(serveAccess, serveSecret)
 }
 
-func TestTheProgramsConsistentSidecarIsNeverStale(t *testing.T) {
+func TestTheProgramsSidecarIsNeverStale(t *testing.T) {
 	need.NoRace(t)
 	need.SlowUnderWine(t)
 	bucket := serveBucket(newProgram(t), "")
 	for _, key := range []string{"log", "gone", "lake/file"} {
 		bucket.want(200, "PUT /data/"+key, "old")
 	}
-	s, c := sidecarOf(bucket, "--consistent --immutable lake/** --scan-interval=-1s")
+	s, c := sidecarOf(bucket, "--immutable lake/** --scan-interval=-1s")
 	bucket.want(200, "PUT /data/log", "new")
 	bucket.want(204, "DELETE /data/gone", "")
 	bucket.want(204, "DELETE /data/lake/file", "")
@@ -55,6 +55,10 @@ func TestTheProgramsConsistentSidecarIsNeverStale(t *testing.T) {
 	}
 	c.want(200, "GET /mirror/written?tagging", "").has("<Key>k</Key>")
 	c.want(200, "GET /mirror?list-type=2&continuation-token=", "").has("<Key>log</Key>").lacks("lake")
+	c.want(501, "PUT /mirror/written?annotation&annotationName=summary", "a note")
+	c.want(501, "DELETE /mirror/written?annotation&annotationName=summary", "")
+	bucket.want(200, "GET /data/written", "").is("through")
+	c.nobody().want(200, "GET /status.json", "").has(`"state": "warm"`).lacks("s3://data")
 	c.want(204, "DELETE /mirror/written", "")
 	bucket.want(404, "GET /data/written", "")
 }
@@ -102,7 +106,7 @@ func TestTheProgramsSidecarObeysItsFlagsForClients(t *testing.T) {
 	need.SlowUnderWine(t)
 	bucket := serveBucket(newProgram(t), "")
 	bucket.want(200, "PUT /data/key", "content")
-	_, c := sidecarOf(bucket, "--consistent --read-only --bucket books --region eu-1 --cors-origin https://own.example")
+	_, c := sidecarOf(bucket, "--consistent --no-outage-fallback --read-only --bucket books --region eu-1 --cors-origin https://own.example")
 	c.want(400, "GET /books?list-type=2", "")
 	c.region = "eu-1"
 	c.want(404, "GET /mirror/key", "").has("NoSuchBucket")

@@ -75,7 +75,7 @@ func (r *rig) limitedSidecar(percent int64) *countedSidecar {
 			bytes += object.Size
 		}
 	}
-	return r.countedSidecar("--policy", "slatedb", "--root", "tenants/*", "--consistent", "--limit", fmt.Sprint(bytes*percent/100))
+	return r.countedSidecar("--policy", "slatedb", "--root", "tenants/*", "--limit", fmt.Sprint(bytes*percent/100))
 }
 
 const rowsOfAnSST = 40

@@ -105,6 +105,7 @@ func page(t *testing.T, address, name string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+	request.SetBasicAuth(sidecarAccess, sidecarSecret)
 	response, err := http.DefaultClient.Do(request)
 	if err != nil {
 		return ""

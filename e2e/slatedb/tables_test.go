@@ -18,10 +18,10 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-func TestPolarsAndDeltaLoseNoRowThroughTwoConsistentSidecars(t *testing.T) {
+func TestPolarsAndDeltaLoseNoRowThroughTwoSidecars(t *testing.T) {
 	python, tables := need.Program(t, need.PythonData), need.Program(t, need.Tables)
 	runCases(t, map[string]func(*rig){"in turns": func(r *rig) {
-		a, b := r.sidecar("--policy", "all", "--consistent"), r.sidecar("--policy", "all", "--consistent")
+		a, b := r.sidecar("--policy", "all"), r.sidecar("--policy", "all")
 		run := func(life string) {
 			script := exec.CommandContext(r.Context(), python, "tables.py", life, a.endpoint(), b.endpoint())
 			script.Env = append(os.Environ(), "PYTHONPATH="+tables, "ACCESS_KEY="+sidecarAccess, "SECRET_KEY="+sidecarSecret, "AWS_EC2_METADATA_DISABLED=true")
@@ -115,7 +115,7 @@ func TestTablesThatOthersVacuumAndMakeAnewAreReadAsInTheBucket(t *testing.T) {
 					r.Errorf("the data file %s does not match the pattern", key)
 				}
 			})
-			s := r.sidecar("--policy", "all", "--consistent", "--immutable", pattern)
+			s := r.sidecar("--policy", "all", "--immutable", pattern)
 			sides, err := json.Marshal([][]string{{direct, s3test.AccessKey, s3test.SecretKey}, {s.endpoint(), sidecarAccess, sidecarSecret}})
 			r.must(err)
 			script := exec.CommandContext(r.Context(), python, "lake.py", format, r.TempDir(), string(sides))

@@ -123,7 +123,7 @@ func TestTwentyDatabasesShareOneSidecar(t *testing.T) {
 			sstGets.Add(1)
 		}
 	})}
-	flags := []string{"--policy", "slatedb", "--root", "tenants/*", "--consistent", "--compactions-poll", "4s", "--scan-interval", "4s"}
+	flags := []string{"--policy", "slatedb", "--root", "tenants/*", "--compactions-poll", "4s", "--scan-interval", "4s"}
 	s := &service{rig: r, sidecar: startSidecar(r.T, r.program, link, r.TempDir(), flags...), workers: make([]*worker, 2)}
 	for i := range 20 {
 		s.tenants = append(s.tenants, &tenant{root: fmt.Sprint("tenants/", i), rows: i, generation: 100 * i})

@@ -37,7 +37,8 @@ func run(ctx context.Context, dir string, out io.Writer) (err error) {
 	if err != nil {
 		return err
 	}
-	m, err := mirror.Open(ctx, filepath.Join(dir, "mirror"), bucket, rules, nil)
+	// Without WriteOnce, the bucket would have to confirm each read of a copy.
+	m, err := mirror.Open(ctx, filepath.Join(dir, "mirror"), bucket, rules, &mirror.Options{WriteOnce: true})
 	if err != nil {
 		return err
 	}

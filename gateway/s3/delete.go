@@ -39,9 +39,6 @@ func (x deleteOps) deleteObject() error {
 	}
 	store, marker := newDeleter(x.bucket.store)
 	if condition.isEmpty() {
-		if err := x.checkDelete(x.path); err != nil {
-			return err
-		}
 		if err := store.Delete(x.r.Context(), x.path); err != nil && !errors.Is(err, objectstore.ErrNotFound) {
 			return err
 		}
@@ -53,14 +50,6 @@ func (x deleteOps) deleteObject() error {
 	}
 	x.writeStatus(http.StatusNoContent)
 	return nil
-}
-
-// checkDelete lets Options.CheckDelete refuse the deletion of an object.
-func (x *exchange) checkDelete(path objectstore.Path) error {
-	if x.options.CheckDelete == nil || x.bucketName != x.options.Bucket {
-		return nil
-	}
-	return x.options.CheckDelete(x.r.Context(), path)
 }
 
 // unsupportedHeaderFailure is the Failure of a header that asks for something unsupported.
@@ -157,13 +146,6 @@ func (x deleteOps) deleteObjects() error {
 	for _, path := range slices.Sorted(maps.Keys(conditions)) {
 		done(path, x.deleteIf(store, path, conditions[path]))
 	}
-	paths = slices.DeleteFunc(paths, func(path objectstore.Path) bool {
-		err := x.checkDelete(path)
-		if err != nil {
-			done(path, err)
-		}
-		return err != nil
-	})
 	for path, err := range objectstore.DeleteAll(x.r.Context(), store, slices.Values(paths)) {
 		done(path, err)
 	}

@@ -35,11 +35,6 @@ func (x forwardOps) forwardObject() error {
 	if err != nil {
 		return err
 	}
-	if request.Op == objectstore.OpDelete && !x.query.Has("versionId") && x.header("If-Match") == "" {
-		if err := x.checkDelete(x.path); err != nil {
-			return err
-		}
-	}
 	release, err := x.attachBody(request)
 	if err != nil {
 		return err
@@ -603,9 +598,6 @@ func (x forwardOps) readDeleteObjectsBody() (asked deleteObjectsBody, refused []
 		}
 		if err == nil && hasPathTraversal(object.VersionID) {
 			err = s3err.NoSuchVersion.New()
-		}
-		if err == nil && object.VersionID == "" && object.ETag == "" {
-			err = x.checkDelete(objectstore.Path(object.Key))
 		}
 		if err != nil {
 			refused = append(refused, deleteError(object.Key, asFailure(err)))

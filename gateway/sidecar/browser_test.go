@@ -124,7 +124,8 @@ func TestABrowserShowsTheStatusPage(t *testing.T) {
 	})
 	<-held.reached
 
-	dom := browser(t, "--dump-dom", url+"/status")
+	withNames := strings.Replace(url, "://", "://"+accessKey+":"+secretKey+"@", 1) + "/status?names"
+	dom := browser(t, "--dump-dom", withNames)
 	if state := field(t, dom, "state"); state != "warming" {
 		t.Errorf("while a download is held the state is %q", state)
 	}
@@ -149,7 +150,7 @@ func TestABrowserShowsTheStatusPage(t *testing.T) {
 	if got, err := get(t, client, "keep/a"); err != nil || !bytes.Equal(got, data) {
 		t.Fatalf("get of the damaged copy: %d bytes, %v", len(got), err)
 	}
-	dom = browser(t, "--dump-dom", url+"/status")
+	dom = browser(t, "--dump-dom", withNames)
 	counters := s.Status().Counters
 	for id, want := range map[string]string{
 		"state": "warm", "objects": "3", "bytes": "3.0 MiB", "misses": "0", "share": "100 %", "queued": "0",

@@ -15,12 +15,14 @@ import (
 	"github.com/stardustdb/stardust/slatedb"
 )
 
-func TestAHeadOrAConditionalGetAsksTheBucket(t *testing.T) {
+func TestEveryKindOfReadAsksTheBucket(t *testing.T) {
 	for _, overS3 := range []bool{true, false} {
 		for _, c := range []struct {
 			method, condition, now string
 			status                 int
 		}{
+			{"GET", "", "newer", 200},
+			{"GET", "", "", 404},
 			{"HEAD", "", "newer", 200},
 			{"HEAD", "", "", 404},
 			{"GET", "If-None-Match", "newer", 200},
@@ -28,10 +30,10 @@ func TestAHeadOrAConditionalGetAsksTheBucket(t *testing.T) {
 			{"GET", "If-Match", "newer", 412},
 			{"GET", "If-Range", "newer", 200},
 		} {
-			client := withStaleCopy(t, overS3, c.now)
+			client, etag := withOutdatedCopy(t, overS3, false, c.now)
 			var headers []string
 			if c.condition != "" {
-				headers = []string{c.condition, client.must("GET", "from", "", "").header.Get("Etag")}
+				headers = []string{c.condition, etag}
 			}
 			got := client.do(c.method, "from", "", "", headers...)
 			if got.status != c.status || got.status == 200 && got.header.Get("Content-Length") != "5" {
@@ -90,9 +92,10 @@ func TestARestoredDatabaseGetsNoneOfItsOldNumberedFiles(t *testing.T) {
 	}
 }
 
-func TestOneFailedCallIsNoOutage(t *testing.T) {
+func TestAConfirmationIsRetriedLikeAnyCall(t *testing.T) {
 	inScene(t, func(s *scene) {
 		s.write("plain", 10)
+		s.given.UpstreamRetries = 1
 		s.startKeepingAll()
 		var calls atomic.Int64
 		s.fault.Store(new(func(_, _ string) error {

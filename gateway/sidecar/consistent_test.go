@@ -38,7 +38,7 @@ func (l *late) Get(ctx context.Context, path objectstore.Path, options *objectst
 // startConsistent starts a sidecar that has a copy of "k".
 func (s *scene) startConsistent(link *late) {
 	s.write("k", 1000)
-	link.Store, s.given.Upstream, s.given.Consistent = s.given.Upstream, link, true
+	link.Store, s.given.Upstream = s.given.Upstream, link
 	s.startKeepingAll()
 	link.heads.Store(0)
 	link.gets.Store(0)
@@ -110,7 +110,7 @@ func TestAConsistentReadHasTheNewAttributesOfTheSameBytes(t *testing.T) {
 	})
 }
 
-func TestAConsistentSidecarGivesTheBucketsErrorInAnOutage(t *testing.T) {
+func TestTheSidecarGivesTheBucketsErrorInAnOutage(t *testing.T) {
 	inScene(t, func(s *scene) {
 		s.startConsistent(&late{})
 		s.fail("", errDown)
@@ -122,7 +122,7 @@ func TestAConsistentSidecarGivesTheBucketsErrorInAnOutage(t *testing.T) {
 	})
 }
 
-func TestTheTwoModesExcludeEachOther(t *testing.T) {
+func TestConsistentExcludesWriteOnce(t *testing.T) {
 	inScene(t, func(s *scene) {
 		s.given.Consistent, s.given.WriteOnce = true, true
 		if _, err := New(s.Context(), s.given); err == nil || !strings.Contains(err.Error(), "exclude") {

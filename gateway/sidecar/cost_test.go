@@ -40,7 +40,7 @@ func newMetered(t *testing.T, change func(*Options)) *metered {
 	}))
 	t.Cleanup(server.Close)
 	options := mirroring(t, upstreamOf(t, server.URL, "bucket"), &mirror.KeepAll{WithoutWarming: true})
-	options.Mirror.WithoutRemoteScan = true
+	options.WriteOnce = false
 	change(&options)
 	s, _, endpoint := serve(t, options)
 	<-s.Ready()
@@ -92,11 +92,11 @@ func TestHarmlessHeadersDoNotCostTheCopy(t *testing.T) {
 		}
 	}
 	m.must("GET", "k", "", "", payer...)
-	m.wantCalls("a read that accepts charges", "")
+	m.wantCalls("a read that accepts charges", "HEAD")
 	for range 3 {
 		m.must("GET", "k", "", "", "X-Amz-Expected-Bucket-Owner", s3test.AccessKey)
 	}
-	m.wantCalls("three reads with the right owner", "GET")
+	m.wantCalls("three reads with the right owner", "GET HEAD HEAD")
 	got := m.do("GET", "k", "", "", "X-Amz-Expected-Bucket-Owner", "another")
 	if got.status != http.StatusForbidden {
 		t.Errorf("a read with the wrong owner got %d", got.status)
@@ -134,7 +134,7 @@ func TestAnUploadWithChecksumsMakesACopy(t *testing.T) {
 		if got.body != body || sum == "" || got.header.Get("X-Amz-Checksum-"+algorithm) != sum {
 			t.Errorf("%s: completed with %s; read %d bytes with %v", algorithm, done.body, len(got.body), got.header)
 		}
-		m.wantCalls(algorithm, "POST PUT POST HEAD")
+		m.wantCalls(algorithm, "POST PUT POST HEAD HEAD")
 	}
 }
 

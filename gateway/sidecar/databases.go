@@ -100,12 +100,12 @@ func (o *Options) newDatabasePolicy(each *slatedb.PolicyOptions) (databasePolicy
 }
 
 // renderDatabases returns the status page's list of Status.Databases.
-func renderDatabases(databases []DatabaseStatus) string {
+func renderDatabases(databases []DatabaseStatus, namesHidden bool) string {
 	if databases == nil {
 		return ""
 	}
 	if len(databases) == 0 {
-		return renderDatabase(&DatabaseStatus{})
+		return renderDatabase(&DatabaseStatus{}, namesHidden)
 	}
 	var b strings.Builder
 	b.WriteString(`<section class="box"><h2>Databases</h2>
@@ -120,8 +120,8 @@ func renderDatabases(databases []DatabaseStatus) string {
 		case d.Idle:
 			state = `<td class="soft">idle</td>`
 		}
-		fmt.Fprintf(&b, `  <tr><td class="path">/%s</td>%s<td class="n">%d</td><td class="n">%s</td></tr>
-`, html.EscapeString(d.Root), state, d.ManifestID, humanize.Comma(int64(d.Retained)))
+		fmt.Fprintf(&b, `  <tr><td class="path">%s</td>%s<td class="n">%d</td><td class="n">%s</td></tr>
+`, renderRoot(d.Root, namesHidden), state, d.ManifestID, humanize.Comma(int64(d.Retained)))
 	}
 	b.WriteString("</table></section>")
 	return b.String()

@@ -24,7 +24,6 @@ import (
 func inTenants(t *testing.T, test func(s *scene)) {
 	t.Helper()
 	inScene(t, func(s *scene) {
-		s.given.Consistent = true
 		s.given.Database, s.given.Databases = &slatedb.PolicyOptions{}, &slatedb.Selection{Roots: []string{"tenants/*"}}
 		test(s)
 	})

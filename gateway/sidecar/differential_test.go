@@ -8,7 +8,6 @@ import (
 	"maps"
 	"math/rand/v2"
 	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 	"sync"
@@ -30,8 +29,6 @@ type twin struct {
 	other  *party // another client, always directly
 	random *rand.Rand
 	log    []string // the gists of what client was told
-	// consistent says that the sidecar is, so that nothing stale is excused.
-	consistent bool
 }
 
 var twinKeys = []string{"a", "dir/b", "dir/c d+é&", "e"}
@@ -140,9 +137,6 @@ func (w *twin) upload(key string) {
 			headers = []string{"X-Amz-Checksum-Crc32", "auto"}
 		case i == len(contents)-1 && w.random.IntN(3) == 0:
 			from := pick(w, twinKeys...)
-			if !w.consistent { // the sidecar refuses a range of an object that is longer than its stale copy
-				w.ask("GET", "", "list-type=2&prefix="+url.QueryEscape(from), "")
-			}
 			content, headers = "", []string{"X-Amz-Copy-Source", w.client.source(from), "X-Amz-Copy-Source-Range", "bytes=0-0"}
 		}
 		got := w.client.do("PUT", key, fmt.Sprint(upload, "&partNumber=", i+1), content, headers...)
@@ -169,7 +163,7 @@ var twinReads = map[string]func(w *twin, key string){
 	"get a version": func(w *twin, key string) { w.ask(pick(w, "GET", "HEAD"), key, "versionId="+w.version(key), "") },
 }
 
-// twinQuestions are never answered from a stale copy.
+// twinQuestions ask about an object's state.
 var twinQuestions = map[string]func(w *twin, key string){
 	"get a part": func(w *twin, key string) { w.ask("GET", key, pick(w, "partNumber=1", "partNumber=2"), "") },
 	"get a setting": func(w *twin, key string) {
@@ -183,54 +177,26 @@ var twinQuestions = map[string]func(w *twin, key string){
 	},
 }
 
-// getPlainly makes a GET without a condition. Only that may miss what another client has done.
-func (w *twin) getPlainly(key string, stale bool) {
-	if !stale {
-		w.ask("GET", key, "", "")
-		return
-	}
-	got, err := w.client.try("GET", key, "", "")
-	// If the disk fails a stale copy's read, nobody has the rest of that version.
-	if err != nil || got.status == http.StatusServiceUnavailable {
-		got = w.client.do("GET", key, "", "")
-	}
-	isGot := func(id string) bool { return w.other.do("GET", key, "versionId="+id, "").body == got.body }
-	known := got.status == http.StatusOK && slices.ContainsFunc(w.other.versions(key), isGot)
-	gone := got.status == http.StatusNotFound && w.other.do("HEAD", key, "", "").status == http.StatusNotFound
-	w.log = append(w.log, fmt.Sprint("a version that the key has had: ", known || gone))
-}
-
-// step makes one request or a few, and returns what kind. stale are the keys that another client has
-// changed, and of which the sidecar has seen no proof.
-func (w *twin) step(stale map[string]bool) string {
+// step makes one request or a few, and returns what kind.
+func (w *twin) step() string {
 	key := pick(w, twinKeys...)
-	if !w.consistent || w.random.IntN(2) == 0 { // or no other request would meet a stale copy
-		w.getPlainly(key, stale[key]) // so that there are copies, and reads of them
+	if w.random.IntN(2) == 0 { // or no other request would meet a stale copy
+		w.ask("GET", key, "", "") // so that there are copies, and reads of them
 	}
 	from := pick(w, twinWrites, twinWrites, twinReads, twinReads, twinQuestions, nil)
 	if from == nil {
-		stale[key] = !w.consistent
 		if w.random.IntN(3) == 0 {
 			w.other.do("DELETE", key, "", "")
 			return "another client deletes " + key
 		}
 		content := w.content()
-		if old := w.other.do("GET", key, "", ""); w.consistent && old.status == http.StatusOK {
+		if old := w.other.do("GET", key, "", ""); old.status == http.StatusOK {
 			content = pick(w, content, content, old.body) // the ETag then hides the change
 		}
 		w.other.do("PUT", key, "", content, append(w.properties(), "Content-Md5", "auto")...)
 		return "another client overwrites " + key
 	}
 	name := pick(w, slices.Sorted(maps.Keys(from))...)
-	if twinReads[name] != nil && stale[key] {
-		if w.random.IntN(2) == 0 {
-			w.ask(pick(w, "GET", "HEAD"), key, "", "", pick(w, "If-Match", "If-None-Match"), w.etag(key))
-			return "ask about the stale " + key
-		}
-		// Its version and headers may differ though its bytes do not, which only the version's id shows.
-		w.ask("GET", "", "versions&prefix="+url.QueryEscape(key), "")
-		delete(stale, key)
-	}
 	from[name](w, key)
 	return name + " " + key
 }
@@ -248,7 +214,7 @@ func (w *twin) holdings() (all []string) {
 
 // sidecarBefore starts a sidecar in front of a new versioned bucket, or of a prefix that ends in "/".
 // It keeps all objects. around may be nil.
-func sidecarBefore(t *testing.T, server *s3test.Server, bucket, below string, around *weather, consistent bool) (s *Sidecar, client, other *party) {
+func sidecarBefore(t *testing.T, server *s3test.Server, bucket, below string, around *weather) (s *Sidecar, client, other *party) {
 	t.Helper()
 	other = serverParty(t, server, bucket, below)
 	other.must("PUT", "", "", "", "X-Amz-Bucket-Object-Lock-Enabled", "true")
@@ -265,7 +231,7 @@ func sidecarBefore(t *testing.T, server *s3test.Server, bucket, below string, ar
 	}
 	upstream := prefix.New(store, objectstore.Path(strings.TrimSuffix(below, "/")))
 	o := mirroring(t, upstream, &mirror.KeepAll{WithoutWarming: true})
-	o.Consistent = consistent
+	o.WriteOnce = false
 	if around != nil {
 		around.surround(&o)
 	}
@@ -276,7 +242,7 @@ func sidecarBefore(t *testing.T, server *s3test.Server, bucket, below string, ar
 
 // The promise of the sidecar. Two clients make the same requests, one directly and one through it, each
 // beside another writer. The bucket throttles, and the sidecar's disk stalls, fills and flips bits. They
-// get the same answers, but for a stale plain GET in the default mode.
+// get the same answers.
 func TestTheSameRequestsLeaveTheSameBucketThroughTheSidecar(t *testing.T) {
 	need.Long(t)
 	t.Setenv("AWS_CA_BUNDLE", "")
@@ -285,23 +251,21 @@ func TestTheSameRequestsLeaveTheSameBucketThroughTheSidecar(t *testing.T) {
 	for seed := range need.Seeds(t, 3, 40) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			direct := &twin{other: serverParty(t, server, fmt.Sprint("direct-", seed), ""), random: rand.New(rand.NewPCG(seed, 0))}
-			direct.consistent = seed%3 > 0
 			direct.client = serverParty(t, server, direct.other.bucket, "")
 			direct.other.must("PUT", "", "", "", "X-Amz-Bucket-Object-Lock-Enabled", "true")
-			through := &twin{random: rand.New(rand.NewPCG(seed, 0)), consistent: direct.consistent}
+			through := &twin{random: rand.New(rand.NewPCG(seed, 0))}
 			same, rough := newWeather(seed), newWeather(seed)
 			defer rough.clear()
 			direct.client.link, direct.client.throttler = &same.link, &same.link
 			var s *Sidecar
-			s, through.client, through.other = sidecarBefore(t, server, fmt.Sprint("behind-", seed), []string{"in side/é+&/", ""}[seed%2], rough, direct.consistent)
+			s, through.client, through.other = sidecarBefore(t, server, fmt.Sprint("behind-", seed), []string{"in side/é+&/", ""}[seed%2], rough)
 			through.client.throttler = &rough.link
-			stale, staleToo := map[string]bool{}, map[string]bool{}
 			for step := range 300 {
 				direct.log, through.log = nil, nil
 				same.change()
 				rough.change()
-				what := direct.step(stale)
-				through.step(staleToo)
+				what := direct.step()
+				through.step()
 				if !slices.Equal(direct.log, through.log) {
 					t.Fatalf("step %d, %s:\ndirectly:\n%s\n\nthrough the sidecar:\n%s", step, what, strings.Join(direct.log, "\n"), strings.Join(through.log, "\n"))
 				}
@@ -330,7 +294,7 @@ func TestTheSameRequestsLeaveTheSameBucketThroughTheSidecar(t *testing.T) {
 func TestNoReadHasBytesOfTwoVersionsWhileAnotherClientOverwrites(t *testing.T) {
 	need.Long(t)
 	t.Setenv("AWS_CA_BUNDLE", "")
-	_, client, other := sidecarBefore(t, s3test.StartMinIO(t), "behind", "", nil, false)
+	_, client, other := sidecarBefore(t, s3test.StartMinIO(t), "behind", "", nil)
 	const size, piece = 3 << 20, 1 << 20
 	letters := map[string]string{}
 	for letter := range strings.SplitSeq("abcdefghijklmnop", "") {
@@ -383,7 +347,7 @@ func TestAReadOfAnEarlierVersionOutlastsItsDamagedCopy(t *testing.T) {
 	need.Long(t)
 	t.Setenv("AWS_CA_BUNDLE", "")
 	around := newWeather(1)
-	_, client, other := sidecarBefore(t, s3test.StartMinIO(t), "behind", "", around, false)
+	_, client, other := sidecarBefore(t, s3test.StartMinIO(t), "behind", "", around)
 	want := strings.Repeat("a", 300_000)
 	id := client.must("PUT", "k", "", want).header.Get("X-Amz-Version-Id")
 	client.must("GET", "k", "", "")

@@ -15,5 +15,6 @@
 // embeds SlateDB serves a Sidecar on a loopback listener, as the example does.
 //
 // The pages are /healthz, /readyz, /metrics, /status and /status.json. No bucket
-// may have one of these names.
+// may have one of these names. The pages show states and counts to everybody. Names
+// and errors need a key pair, as the user name and password of HTTP Basic.
 package sidecar

@@ -6,12 +6,14 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"net/http"
 	"strconv"
 	"strings"
 
 	"github.com/stardustdb/stardust/internal/eviction"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/slatedb"
 )
 
 // fallbackStore hides local disk failures from the clients: it costs them only speed.
@@ -25,19 +27,13 @@ import (
 // isn't local.
 type fallbackStore struct {
 	*mirror.Mirror
-	upstream   objectstore.Store
-	identity   string // the identity that the mirror's directory records
-	writeOnce  bool   // Options.WriteOnce
-	consistent bool   // Options.Consistent
-	immutable  func(objectstore.Path) bool
-	policy     mirror.Policy
-	cache      *eviction.Cache // nil without a limit
-	clock      mirror.Clock
-	metrics    *metrics
-	logger     *slog.Logger
-
-	outage      *outageDetector // nil if local copies never answer during an outage
-	unconfirmed *unconfirmedAnswers
+	upstream objectstore.Store
+	identity string // the identity that the mirror's directory records
+	policy   mirror.Policy
+	cache    *eviction.Cache // nil without a limit
+	clock    mirror.Clock
+	metrics  *metrics
+	logger   *slog.Logger
 }
 
 var _ objectstore.MultipartStore = (*fallbackStore)(nil)
@@ -51,14 +47,8 @@ func (c *fallbackStore) Get(ctx context.Context, path objectstore.Path, options 
 	if result == nil && err == nil {
 		result, err = c.read(ctx, path, options)
 	}
-	if err != nil && options.IfNoneMatch != "" && !strings.ContainsAny(options.IfNoneMatch, "*,") {
-		err = withNotModifiedHeaders(err, &objectstore.GetResult{Meta: objectstore.ObjectMeta{ETag: options.IfNoneMatch}})
-	}
 	if err != nil {
-		return nil, err
-	}
-	if options.Version == "" {
-		c.unconfirmed.noteShown(path, result.Meta.ETag)
+		return nil, withNotModifiedHeaders(err, options)
 	}
 	if isFromNetwork(result.Body) {
 		result.Body = networkBody{result.Body}
@@ -66,9 +56,39 @@ func (c *fallbackStore) Get(ctx context.Context, path objectstore.Path, options 
 	return result, nil
 }
 
-// readMirror reads from the mirror. It reads from the upstream instead if the mirror's disk fails,
-// or if a download fails before its first byte.
-func (c *fallbackStore) readMirror(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
+// withNotModifiedHeaders adds to ErrNotModified the headers of a 304, for which the endpoint would make
+// another call. Other errors pass, and so does a bucket's own 304.
+func withNotModifiedHeaders(err error, options *objectstore.GetOptions) error {
+	_, answered := errors.AsType[*objectstore.S3Error](err)
+	object, described := errors.AsType[*mirror.NotModifiedError](err)
+	switch {
+	case answered || !errors.Is(err, objectstore.ErrNotModified):
+		return err
+	case described:
+	case options.IfNoneMatch != "" && !strings.ContainsAny(options.IfNoneMatch, "*,"):
+		object = &mirror.NotModifiedError{Meta: objectstore.ObjectMeta{ETag: options.IfNoneMatch}}
+	default:
+		return err
+	}
+	header := http.Header{"Etag": {`"` + object.Meta.ETag + `"`}}
+	if !object.Meta.LastModified.IsZero() {
+		header.Set("Last-Modified", object.Meta.LastModified.UTC().Format(http.TimeFormat))
+	}
+	if object.Attributes.CacheControl != "" {
+		header.Set("Cache-Control", object.Attributes.CacheControl)
+	}
+	if object.Meta.Version != "" {
+		header.Set("X-Amz-Version-Id", object.Meta.Version)
+	}
+	return &objectstore.S3Error{Status: http.StatusNotModified, Header: header, Err: err}
+}
+
+// read answers a client's GET or HEAD from the mirror. It reads from the upstream instead if the mirror's disk
+// fails, or if a download fails before its first byte.
+func (c *fallbackStore) read(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
+	if slatedb.IsBoundary(path) {
+		return c.upstream.Get(ctx, path, options) // even with WriteOnce, since a writer learns by it that it is fenced
+	}
 	result, err := c.Mirror.Get(ctx, path, options)
 	if err == nil && isFromNetwork(result.Body) {
 		if err := awaitFirstBytes(result); err != nil {
@@ -154,11 +174,7 @@ func (c *fallbackStore) CompleteMultipart(ctx context.Context, path objectstore.
 // copy has failed.
 func (c *fallbackStore) acceptCommitted(path objectstore.Path, result *objectstore.PutResult, err error) (*objectstore.PutResult, error) {
 	var local *mirror.WriteCommitted
-	committed := errors.As(err, &local)
-	if err == nil || committed {
-		c.unconfirmed.forget(path)
-	}
-	if !committed {
+	if !errors.As(err, &local) {
 		return result, err
 	}
 	c.metrics.fallbackWrites.Inc()

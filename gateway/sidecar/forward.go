@@ -23,15 +23,14 @@ func s3UpstreamOf(front *fallbackStore) s3.Upstream {
 	if !ok {
 		return nil
 	}
-	return mirroredBucket{forwarder, front.Mirror, front.metrics, front.unconfirmed}
+	return mirroredBucket{forwarder, front.Mirror, front.metrics}
 }
 
 // mirroredBucket is an S3 bucket and its mirror.
 type mirroredBucket struct {
 	objectstore.S3Forwarder
 	*mirror.Mirror
-	metrics     *metrics
-	unconfirmed *unconfirmedAnswers
+	metrics *metrics
 }
 
 // ForwardS3 implements s3.Upstream.
@@ -39,19 +38,7 @@ func (b mirroredBucket) ForwardS3(ctx context.Context, request *objectstore.S3Re
 	if request.Op == objectstore.OpGet {
 		b.metrics.forwardedReads.Inc()
 	}
-	response, err := b.S3Forwarder.ForwardS3(ctx, request)
-	writes := request.Op == objectstore.OpPut || request.Op == objectstore.OpCopy || request.Op == objectstore.OpCompleteMultipart
-	if err == nil && writes {
-		_, prefix := b.S3Location()
-		b.unconfirmed.forget(objectstore.Path(strings.TrimPrefix(string(request.Key), prefix)))
-	}
-	return response, err
-}
-
-// CompareETag implements s3.Upstream.
-func (b mirroredBucket) CompareETag(path objectstore.Path, etag string) {
-	b.unconfirmed.noteShown(path, etag)
-	b.Mirror.CompareETag(path, etag)
+	return b.S3Forwarder.ForwardS3(ctx, request)
 }
 
 // Invalidate implements s3.Upstream. After a request that is surely over, the bucket can say whether
@@ -69,12 +56,8 @@ type writeRequestMark struct {
 	tagging bool // an object is written again, for its tags
 }
 
-// callExtensions implements s3.Options.Extensions. It flags the store calls of a GET with If-Range, and those of a
-// request that writes.
+// callExtensions implements s3.Options.Extensions. It flags the store calls of a request that writes.
 func callExtensions(r *http.Request, _ string, _ objectstore.Path) (e objectstore.Extensions) {
-	if r.Method == http.MethodGet && r.Header["If-Range"] != nil {
-		return objectstore.WithExtension(e, ifRangeMark{})
-	}
 	if r.Method == http.MethodGet || r.Method == http.MethodHead {
 		return e
 	}
@@ -104,9 +87,6 @@ func isCloud(store objectstore.Store) bool {
 // Copy implements objectstore.Store, which a mirror refuses.
 func (c *fallbackStore) Copy(ctx context.Context, from, to objectstore.Path, options *objectstore.CopyOptions) error {
 	err := c.upstream.Copy(ctx, from, to, options)
-	if err == nil {
-		c.unconfirmed.forget(to)
-	}
 	c.Invalidate(ctx, to, err)
 	return err
 }

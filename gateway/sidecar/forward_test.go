@@ -220,7 +220,7 @@ func TestPresignedURLsAndFormsReachTheBucketWithTheirHeaders(t *testing.T) {
 	}
 	_ = fields.Close()
 	send(http.MethodPost, endpoint+"/mirror", http.Header{"Content-Type": {fields.FormDataContentType()}}, &form)
-	if sent := fake.take(); sent != "PUT /bucket/in/k bytes" || fake.written.Get("X-Amz-Meta-A") != "b" {
+	if sent := fake.take(); sent != "PUT /bucket/in/k bytes\nHEAD /bucket/in/k" || fake.written.Get("X-Amz-Meta-A") != "b" {
 		t.Errorf("%s, %v", sent, fake.written)
 	}
 }

@@ -111,6 +111,7 @@ func TestASidecarNeedsNoRightOutsideWhatItKeeps(t *testing.T) {
 
 func TestWhatOthersAddIsFetched(t *testing.T) {
 	inScene(t, func(s *scene) {
+		s.given.WriteOnce = true // so that a read shows what its copy holds
 		s.keep(&mirror.KeepAll{Prefix: "kept/", WithoutWarming: true}, nil)
 		s.given.Warm, s.given.WarmPrefix = true, "kept/"
 		s.start()

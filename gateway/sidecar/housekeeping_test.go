@@ -140,7 +140,7 @@ func (s *scene) startForChanges() {
 // The bucket takes no time here, and the timeouts are the defaults.
 func TestNoRequestWaitsForHousekeeping(t *testing.T) {
 	setups := map[string]func(*scene){
-		"consistent":    func(s *scene) { s.overS3(); s.given.Consistent = true },
+		"consistent":    func(s *scene) { s.overS3() },
 		"write-once":    func(s *scene) { s.overS3(); s.given.WriteOnce = true },
 		"another store": func(s *scene) { s.given.WriteOnce = true },
 	}

@@ -13,7 +13,7 @@ import (
 
 // startWithImmutableData starts a sidecar with copies of data/a and data/b, which are immutable, and of ten logs.
 func (s *scene) startWithImmutableData() {
-	s.given.Consistent, s.given.Immutable = true, []string{"data/*"}
+	s.given.Immutable = []string{"data/*"}
 	s.keep(&mirror.KeepAll{WithoutWarming: true}, nil)
 	s.start()
 	s.put("data/a", []byte("a"))

@@ -20,7 +20,6 @@ type metrics struct {
 	fallbackReads  prometheus.Counter
 	fallbackWrites prometheus.Counter
 	forwardedReads prometheus.Counter
-	unconfirmed    prometheus.Counter
 }
 
 // newMetrics returns the metrics of a sidecar. isLimited says that its policy keeps only what fits a limit.
@@ -49,9 +48,6 @@ func newMetrics(s *Sidecar, isLimited bool) (*metrics, error) {
 		forwardedReads: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "stardust_sidecar_forwarded_reads_total", Help: "GETs that went past the mirror, for a header or a parameter that it does not serve.",
 		}),
-		unconfirmed: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "stardust_sidecar_unconfirmed_reads_total", Help: "HEADs and conditional GETs that a copy answered because the upstream was down.",
-		}),
 	}
 	ready := boolGauge("stardust_sidecar_ready", "1 while everything that the policy keeps is local.", func() bool {
 		state := s.health().state
@@ -70,7 +66,7 @@ func newMetrics(s *Sidecar, isLimited bool) (*metrics, error) {
 		return float64(s.database.OtherRoots())
 	})
 	for _, c := range []prometheus.Collector{
-		m.requests, m.seconds, m.sent, m.received, m.fallbackReads, m.fallbackWrites, m.forwardedReads, m.unconfirmed,
+		m.requests, m.seconds, m.sent, m.received, m.fallbackReads, m.fallbackWrites, m.forwardedReads,
 		ready, degraded, limited, others,
 		mirrormetrics.NewCollector(s.mirror), s.calls,
 		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),

@@ -104,19 +104,6 @@ func alertCases() map[string]alertCase {
 			alerts: []string{"MirrorScanFails"},
 			during: func(s *scene) { s.fail("db/compacted/", objectstore.ErrUnsupported) },
 		},
-		"the bucket is down, and a copy answers": {
-			alerts: []string{"MirrorAnswersInOutage", "MirrorUpstreamThrottles"},
-			before: func(s *scene) {
-				s.write("plain", 1)
-				s.keep(&mirror.KeepAll{}, nil)
-				s.given.Mirror.WithoutRemoteScan = true
-			},
-			during: func(s *scene) {
-				s.read("plain")
-				s.fail("", errDown)
-				s.call(http.MethodHead, "/mirror/plain", nil, nil)
-			},
-		},
 		"the credentials have expired": {alerts: []string{"MirrorUpstreamDenies", "MirrorRefusals"}, during: getWAL(errExpired)},
 		"the root is wrong": {
 			alerts: []string{"MirrorOtherDatabase"},

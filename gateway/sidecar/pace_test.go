@@ -82,6 +82,7 @@ func TestASlowDiskSetsNoPaceAndIsCaughtUpWith(t *testing.T) {
 					}
 					return nil
 				})
+				s.given.WriteOnce = true // so that a read shows what its copy holds
 				s.keep(&mirror.KeepAll{WithoutWarming: true}, nil)
 				s.start()
 				began := time.Now()

@@ -31,33 +31,41 @@ func pageNames() []string {
 
 func (s *Sidecar) newPages(m *metrics) map[string]http.Handler {
 	return map[string]http.Handler{
-		"healthz": readOnly(func(w http.ResponseWriter, _ *http.Request) { writePlainText(w, http.StatusOK, "ok\n") }),
-		"readyz":  readOnly(s.serveReady),
-		"metrics": readOnly(promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{}).ServeHTTP),
-		"status": readOnly(func(w http.ResponseWriter, _ *http.Request) {
-			w.Header().Set("Content-Type", "text/html; charset=utf-8")
-			nonce := rand.Text()
-			w.Header().Set("Content-Security-Policy", "default-src 'none'; style-src 'unsafe-inline'; script-src 'nonce-"+nonce+"'; connect-src 'self'; frame-ancestors 'none'; base-uri 'none'")
-			w.Header().Set("X-Content-Type-Options", "nosniff")
-			if _, err := io.WriteString(w, renderStatus(s.Status(), nonce)); err != nil {
-				s.options.Logger.Debug("cannot send status page", "error", err)
-			}
-		}),
-		"status.json": readOnly(func(w http.ResponseWriter, _ *http.Request) {
-			w.Header().Set("Content-Type", "application/json")
-			encoder := json.NewEncoder(w)
-			encoder.SetIndent("", "  ")
-			if err := encoder.Encode(s.Status()); err != nil {
-				s.options.Logger.Debug("cannot send status", "error", err)
-			}
-		}),
+		"healthz":     readOnly(func(w http.ResponseWriter, _ *http.Request) { writePlainText(w, http.StatusOK, "ok\n") }),
+		"readyz":      readOnly(s.askingForKeys(s.serveReady)),
+		"metrics":     readOnly(promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{}).ServeHTTP),
+		"status":      readOnly(s.askingForKeys(s.serveStatus)),
+		"status.json": readOnly(s.askingForKeys(s.serveStatusJSON)),
+	}
+}
+
+func (s *Sidecar) serveStatus(w http.ResponseWriter, r *http.Request) {
+	w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	nonce := rand.Text()
+	w.Header().Set("Content-Security-Policy", "default-src 'none'; style-src 'unsafe-inline'; script-src 'nonce-"+nonce+"'; connect-src 'self'; frame-ancestors 'none'; base-uri 'none'")
+	w.Header().Set("X-Content-Type-Options", "nosniff")
+	if _, err := io.WriteString(w, renderStatus(s.statusFor(r), nonce)); err != nil {
+		s.options.Logger.Debug("cannot send status page", "error", err)
+	}
+}
+
+func (s *Sidecar) serveStatusJSON(w http.ResponseWriter, r *http.Request) {
+	w.Header().Set("Content-Type", "application/json")
+	encoder := json.NewEncoder(w)
+	encoder.SetIndent("", "  ")
+	if err := encoder.Encode(s.statusFor(r)); err != nil {
+		s.options.Logger.Debug("cannot send status", "error", err)
 	}
 }
 
 // serveReady answers 503 while the sidecar warms, and 200 from then on: what is not local
 // is read through. The first line is the state, and further ones say what is wrong.
-func (s *Sidecar) serveReady(w http.ResponseWriter, _ *http.Request) {
+func (s *Sidecar) serveReady(w http.ResponseWriter, r *http.Request) {
 	h := s.health()
+	failure, notice := errorText(h.err), h.notice
+	if !s.maySeeNames(r) {
+		failure, notice = hide(failure), hide(notice)
+	}
 	status, text := http.StatusOK, string(h.state)+"\n"
 	if h.state == warming {
 		status = http.StatusServiceUnavailable
@@ -65,11 +73,11 @@ func (s *Sidecar) serveReady(w http.ResponseWriter, _ *http.Request) {
 	if h.missing > 0 {
 		text += "objects that are not local: " + strconv.Itoa(h.missing) + "\n"
 	}
-	if h.err != nil {
-		text += "failed and will be retried: " + h.err.Error() + "\n"
+	if failure != "" {
+		text += "failed and will be retried: " + failure + "\n"
 	}
-	if h.notice != "" {
-		text += "notice: " + h.notice + "\n"
+	if notice != "" {
+		text += "notice: " + notice + "\n"
 	}
 	writePlainText(w, status, text)
 }
@@ -169,6 +177,10 @@ func renderStatus(s Status, nonce string) string {
 	if s.LastImmutableOverwrite != "" {
 		failed += `<p class="bad" id="overwritten">An immutable name was overwritten: ` + html.EscapeString(s.LastImmutableOverwrite) + `</p>`
 	}
+	title, source := html.EscapeString(s.Bucket), `mirrors <span class="path" id="upstream">`+html.EscapeString(s.Upstream)+`</span>`
+	if s.NamesHidden {
+		title, source = "Mirror", `<a href="status?names">Show names and errors</a>, with the sidecar's keys`
+	}
 	scan := "none yet"
 	if !s.LastScan.IsZero() {
 		scan = s.LastScan.UTC().Format("2006-01-02 15:04:05Z")
@@ -197,24 +209,34 @@ func renderStatus(s Status, nonce string) string {
 	// One pass: what is filled in is not looked at again.
 	return strings.NewReplacer(
 		"{{state}}", html.EscapeString(s.State), "{{busy}}", busy, "{{error}}", failed,
-		"{{bucket}}", html.EscapeString(s.Bucket), "{{upstream}}", html.EscapeString(s.Upstream),
+		"{{bucket}}", title, "{{upstream}}", source,
 		"{{bytes}}", formatSize(s.Bytes), "{{objects}}", humanize.Comma(s.Objects),
 		"{{share}}", localReadPercent(*c), "{{hits}}", humanize.Comma(c.Hits), "{{misses}}", humanize.Comma(countMisses(*c)),
 		"{{unhealed}}", unhealed, "{{heals}}", humanize.Comma(c.Heals),
-		"{{database}}", renderDatabase(s.Database)+renderDatabases(s.Databases), "{{downloads}}", renderDownloads(s.Downloads),
+		"{{database}}", renderDatabase(s.Database, s.NamesHidden)+renderDatabases(s.Databases, s.NamesHidden), "{{downloads}}", renderDownloads(s.Downloads),
 		"{{now}}", now, "{{counters}}", counters, "{{nonce}}", nonce,
 	).Replace(statusPage)
 }
 
-func renderDatabase(d *DatabaseStatus) string {
+func renderDatabase(d *DatabaseStatus, namesHidden bool) string {
 	switch {
 	case d == nil:
 		return ""
 	case !d.RootKnown:
 		return `<p id="database">No SlateDB has been seen yet.</p>`
 	}
-	return fmt.Sprintf(`<p id="database">SlateDB at <span class="path">/%s</span>, manifest %d, %d SSTs retained, %d checkpoints.</p>`,
-		html.EscapeString(d.Root), d.ManifestID, d.Retained, d.Checkpoints)
+	return fmt.Sprintf(`<p id="database">SlateDB at <span class="path">%s</span>, manifest %d, %d SSTs retained, %d checkpoints.</p>`,
+		renderRoot(d.Root, namesHidden), d.ManifestID, d.Retained, d.Checkpoints)
+}
+
+// hiddenName stands on the page for a name that the client may not see.
+const hiddenName = "(hidden)"
+
+func renderRoot(root string, namesHidden bool) string {
+	if namesHidden {
+		return hiddenName
+	}
+	return "/" + html.EscapeString(root)
 }
 
 func renderDownloads(downloads []Download) string {
@@ -226,7 +248,7 @@ func renderDownloads(downloads []Download) string {
   <tr><th scope="col">Object</th><th scope="col" class="n">Size</th><th scope="col">Progress</th><th scope="col" class="n">Retries</th></tr>
 `)
 	for _, d := range downloads {
-		path, of, done := html.EscapeString(d.Path), "…", percent(d.Done, d.Size)
+		path, of, done := html.EscapeString(cmp.Or(d.Path, hiddenName)), "…", percent(d.Done, d.Size)
 		if d.Size >= 0 {
 			of = formatSize(d.Size)
 		}

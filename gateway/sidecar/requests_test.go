@@ -30,7 +30,7 @@ func TestAReadCostsOneRequestAndNoneIfItsNameIsImmutable(t *testing.T) {
 	for key, confirmation := range map[string]string{"log/k": "HEAD", "data/k": ""} {
 		inScene(t, func(s *scene) {
 			requests := s.overS3()
-			s.given.Consistent, s.given.Immutable, s.given.Mirror.WithoutRemoteScan = true, []string{"data/*"}, true
+			s.given.Immutable, s.given.Mirror.WithoutRemoteScan = []string{"data/*"}, true
 			s.keep(&mirror.KeepAll{WithoutWarming: true}, nil)
 			s.write(key, 8<<20)
 			s.start()
@@ -61,14 +61,11 @@ func TestAReadCostsOneRequestAndNoneIfItsNameIsImmutable(t *testing.T) {
 	}
 }
 
-func TestImmutableNeedsConsistentAndAWellFormedPattern(t *testing.T) {
+func TestImmutableNeedsAWellFormedPattern(t *testing.T) {
 	inScene(t, func(s *scene) {
 		s.given.Immutable = []string{"[a"}
-		for consistent, want := range map[bool]string{false: "needs Consistent", true: "malformed"} {
-			s.given.Consistent = consistent
-			if _, err := New(s.Context(), s.given); err == nil || !strings.Contains(err.Error(), want) {
-				s.Error(err)
-			}
+		if _, err := New(s.Context(), s.given); err == nil || !strings.Contains(err.Error(), "malformed") {
+			s.Error(err)
 		}
 	})
 }

@@ -74,10 +74,10 @@ func TestACopyOfAnEarlierSidecarIsConfirmedOnce(t *testing.T) {
 
 func TestCopiesAreReadAfterARestartInAnOutage(t *testing.T) {
 	inScene(t, func(s *scene) {
-		link := s.startWithStaleCopy()
+		s.startKeepingAll()
 		s.restart(func() {
 			s.fail("", errDown)
-			link.delay.Store(int64(time.Hour))
+			s.given.Upstream = &late{Store: s.given.Upstream, head: time.Hour}
 		})
 		began := time.Now()
 		for _, key := range s.ssts {
@@ -92,6 +92,7 @@ func TestCopiesAreReadAfterARestartInAnOutage(t *testing.T) {
 func TestWithoutTheRightToListAScanJudgesEachObjectAlone(t *testing.T) {
 	inScene(t, func(s *scene) {
 		keys := []string{"site/broken", "site/deleted", "site/overwritten", "site/same"}
+		s.given.WriteOnce = true // so that reads show what the scan has left
 		s.keep(&mirror.KeepAll{WithoutWarming: true}, nil)
 		s.start()
 		for _, key := range keys {

@@ -27,7 +27,6 @@ type Sidecar struct {
 	mirror   *mirror.Mirror
 	database databasePolicy // nil with another policy
 	calls    *objectmetrics.Collectors
-	outage   *outageDetector // nil if local copies never answer during an outage
 	endpoint *s3.Handler
 	pages    map[string]http.Handler
 
@@ -53,8 +52,7 @@ func New(ctx context.Context, options Options) (*Sidecar, error) {
 	}
 	options.Logger = withRepeatLimit(options.Logger, options.clock())
 	calls := objectmetrics.NewCollectors(prometheus.Labels{"store": "upstream"})
-	bare, counted := options.Upstream, options.countedUpstream(calls)
-	options.Upstream = options.limitedUpstream(counted)
+	options.Upstream = options.limitedUpstream(options.countedUpstream(calls))
 	policy, database, err := options.policy()
 	if err != nil {
 		return nil, err
@@ -65,17 +63,12 @@ func New(ctx context.Context, options Options) (*Sidecar, error) {
 	}
 	s := &Sidecar{options: options, mirror: m, database: database, calls: calls, ready: make(chan struct{})}
 	s.start.Store(&startupState{})
-	if options.AnswersInOutages() {
-		s.outage = &outageDetector{bucket: counted, uncounted: bare, calls: calls, after: outageAfter}
-	}
 	cache := eviction.Of(policy)
 	metrics, err := newMetrics(s, cache != nil)
 	if err == nil {
 		front := &fallbackStore{
 			Mirror: m, upstream: options.Upstream, identity: cmp.Or(options.Mirror.Identity, options.Upstream.String()),
-			writeOnce: options.WriteOnce, consistent: options.Consistent, clock: options.clock(), metrics: metrics, logger: options.Logger,
-			policy: policy, cache: cache,
-			immutable: options.isImmutable, outage: s.outage, unconfirmed: newUnconfirmedAnswers(options.clock()),
+			clock: options.clock(), metrics: metrics, logger: options.Logger, policy: policy, cache: cache,
 		}
 		s.endpoint, err = s3.NewHandler(front, options.endpointOptions(front, func(o s3.Observation) {
 			metrics.observe(o)
@@ -89,9 +82,6 @@ func New(ctx context.Context, options Options) (*Sidecar, error) {
 	background, cancel := context.WithCancel(context.Background())
 	s.cancel = cancel
 	s.work.Go(func() { s.warmUp(background) })
-	if s.outage != nil {
-		s.work.Go(func() { s.outage.watch(background) })
-	}
 	return s, nil
 }
 

@@ -166,7 +166,12 @@ func put(t *testing.T, client *awss3.Client, key string, data []byte) error {
 
 func page(t *testing.T, url string) (int, string) {
 	t.Helper()
-	response, err := http.Get(url) // the test's own server
+	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	request.SetBasicAuth(accessKey, secretKey)
+	response, err := http.DefaultClient.Do(request)
 	if err != nil {
 		t.Fatal(err)
 	}

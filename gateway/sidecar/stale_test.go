@@ -13,15 +13,21 @@ import (
 	"github.com/stardustdb/stardust/objectstore/memory"
 )
 
-// withStaleCopy returns a client of a sidecar that has "old" as its copy of "from". Another client
-// has since written now, or has deleted the object if that is empty.
+// withStaleCopy returns a client of a write-once sidecar that has "old" as its copy of "from". Another client
+// has since broken the promise: it has written now, or has deleted the object if that is empty.
 func withStaleCopy(t *testing.T, overS3 bool, now string) *party {
 	t.Helper()
-	return withStaleCopyOf(t, memory.New(nil), overS3, now)
+	client, _ := withOutdatedCopy(t, overS3, true, now)
+	if got := client.must("GET", "from", "", ""); got.body != "old" {
+		t.Fatalf("the copy is not stale: %q", got.body)
+	}
+	return client
 }
 
-func withStaleCopyOf(t *testing.T, store objectstore.Store, overS3 bool, now string) *party {
+// withOutdatedCopy is like withStaleCopy, but does not read the copy, and makes the promise only with writeOnce.
+func withOutdatedCopy(t *testing.T, overS3, writeOnce bool, now string) (_ *party, oldETag string) {
 	t.Helper()
+	var store objectstore.Store = memory.New(nil)
 	t.Setenv("AWS_CA_BUNDLE", "")
 	upstream := store
 	if overS3 {
@@ -36,12 +42,13 @@ func withStaleCopyOf(t *testing.T, store objectstore.Store, overS3 bool, now str
 		})
 		upstream = upstreamOf(t, server.URL, "bucket")
 	}
-	s, _, endpoint := serve(t, mirroring(t, upstream, &mirror.KeepAll{WithoutWarming: true}))
-	s.outage.after = 0 // these tests run in real time
+	o := mirroring(t, upstream, &mirror.KeepAll{WithoutWarming: true})
+	o.WriteOnce = writeOnce
+	s, _, endpoint := serve(t, o)
 	client := sidecarParty(t, endpoint)
 	client.must("PUT", "from", "", "old")
 	awaitDisk(t, s)
-	client.must("HEAD", "from", "", "") // a copy that has trailed is confirmed once
+	oldETag = client.must("HEAD", "from", "", "").header.Get("Etag") // a copy that has trailed is confirmed once
 	err := store.Delete(t.Context(), "from")
 	if err == nil && now != "" {
 		_, err = store.Put(t.Context(), "from", objectstore.Bytes([]byte(now)), nil)
@@ -49,10 +56,10 @@ func withStaleCopyOf(t *testing.T, store objectstore.Store, overS3 bool, now str
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := client.must("GET", "from", "", ""); got.body != "old" {
-		t.Fatalf("the copy is not stale: %q", got.body)
+	if !s.Mirror().Handle().Contains("from") {
+		t.Fatal("there is no copy")
 	}
-	return client
+	return client, oldETag
 }
 
 // A client asks for the size, copies so many bytes in parts, and deletes the source.

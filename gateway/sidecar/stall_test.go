@@ -64,6 +64,7 @@ func TestAFrozenDiskIsGoneAroundReportedAndIsCaughtUpWith(t *testing.T) {
 				disk.hold(op)
 				return nil
 			})
+			s.given.WriteOnce = true // so that a read shows what its copy holds
 			s.startKeepingAll()
 			before := s.Status()
 			disk.freeze(reads)

@@ -8,6 +8,9 @@ import (
 
 // Status says how a sidecar is doing, for the status page.
 type Status struct {
+	// NamesHidden says that the client had no key, so names are empty, and errors have no details.
+	NamesHidden bool `json:"namesHidden,omitempty"`
+
 	Upstream string `json:"upstream"`
 	Bucket   string `json:"bucket"`
 	// State is "warming", "warm", "no database yet", "catching up" or "degraded".
@@ -52,7 +55,7 @@ type DatabaseStatus struct {
 	Error string `json:"error,omitempty"`
 }
 
-// Status returns how the sidecar is doing now.
+// Status returns how the sidecar is doing now, with all names.
 func (s *Sidecar) Status() Status {
 	stats, health := s.mirror.Handle().Stats(), s.health()
 	status := Status{

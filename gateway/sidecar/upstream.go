@@ -27,11 +27,7 @@ func (o *Options) limitedUpstream(store objectstore.Store) objectstore.Store {
 	if o.UpstreamBytesPerSecond > 0 {
 		store = throttle.New(store, &throttle.Options{BytesPerSecond: o.UpstreamBytesPerSecond})
 	}
-	if o.Consistent || o.WriteOnce { // a client that pauses in a miss must not hold up the confirmation of a copy
-		store = limit.NewWithHeadsApart(store, o.UpstreamCalls)
-	} else {
-		store = limit.New(store, o.UpstreamCalls)
-	}
+	store = limit.NewWithHeadsApart(store, o.UpstreamCalls) // a client that pauses in a miss must not hold up the confirmation of a copy
 	if o.UpstreamRetries != 0 {
 		store = retry.New(store, &retry.Options{MaxRetries: o.UpstreamRetries, Logger: o.Logger})
 	}

@@ -85,6 +85,7 @@ func mirroring(t *testing.T, upstream objectstore.Store, policy mirror.Policy) O
 	o := options(t, nil)
 	o.Upstream, o.Database, o.Policy = upstream, nil, policy
 	o.Mirror.WithoutRemoteScan = true
+	o.WriteOnce = true // a confirmation would hide a copy that the sidecar has left stale
 	return o
 }
 

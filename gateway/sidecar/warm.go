@@ -23,6 +23,8 @@ const (
 	warmPause = 5 * time.Second
 	// warmPoll is how often warming looks whether the downloads have ended.
 	warmPoll = 20 * time.Millisecond
+	// outageAfter is how long the upstream must fail at the start before a sidecar that can do without it is ready.
+	outageAfter = 10 * time.Second
 	// retryPatience is longer than the mirror's longest pause after a failed download.
 	retryPatience = 35 * time.Second
 )

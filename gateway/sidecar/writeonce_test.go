@@ -156,7 +156,7 @@ func TestAWrittenCopyHasTheBucketsTime(t *testing.T) {
 func TestAPausedMissHoldsUpNoCopy(t *testing.T) {
 	for _, consistent := range []bool{false, true} {
 		inScene(t, func(s *scene) {
-			s.given.UpstreamCalls, s.given.Consistent, s.given.WriteOnce = 1, consistent, !consistent
+			s.given.UpstreamCalls, s.given.WriteOnce = 1, !consistent
 			s.keep(&mirror.KeepAll{WithoutWarming: true}, nil)
 			s.start()
 			paused, err := s.options.Upstream.Get(s.Context(), latestManifest, nil)

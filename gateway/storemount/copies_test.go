@@ -3,6 +3,9 @@
 package storemount
 
 import (
+	"context"
+	"os"
+	"path/filepath"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -13,7 +16,7 @@ import (
 	"github.com/stardustdb/stardust/objectstore/storetest"
 )
 
-func TestACopyIsReadWhileTheBucketFailsOrHangs(t *testing.T) {
+func TestAWriteOnceCopyIsReadWhileTheBucketFailsOrHangs(t *testing.T) {
 	for _, outage := range []storetest.Fault{{Before: storetest.ErrInjected}, {Delay: time.Hour}} {
 		var fault atomic.Pointer[storetest.Fault]
 		fault.Store(&storetest.Fault{})
@@ -49,5 +52,51 @@ func TestOnlyAFileThatIsReadOnIsDownloaded(t *testing.T) {
 	}
 	if stats := m.Handle().Stats(); stats.Objects != 1 && stats.BusyPaths == 0 {
 		t.Errorf("after all: %+v", stats)
+	}
+}
+
+// heads is a store that counts its HEADs.
+type heads struct {
+	objectstore.Store
+	count atomic.Int64
+}
+
+func (h *heads) Get(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
+	if options != nil && options.Head {
+		h.count.Add(1)
+	}
+	return h.Store.Get(ctx, path, options)
+}
+
+func TestAnOpenIsConfirmedOnceHoweverMuchIsRead(t *testing.T) {
+	store := &heads{Store: storeOf(t)}
+	if _, err := store.Put(t.Context(), "large", objectstore.Bytes(noise.Bytes(1, 24<<20)), nil); err != nil {
+		t.Fatal(err)
+	}
+	m, err := mirror.Open(t.Context(), t.TempDir(), store, &mirror.KeepAll{WithoutWarming: true}, &mirror.Options{StreamMisses: true, WithoutRemoteScan: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer m.Close()
+	name := filepath.Join(mounted(t, m, &Options{Copies: m.Handle(), Refresh: time.Hour}), "large")
+	for _, when := range []string{"before it has a copy", "with a copy"} {
+		store.count.Store(0)
+		file, err := os.Open(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		opening := store.count.Load()
+		if err := m.Handle().Fetch("large").Wait(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		store.count.Store(0)
+		for _, offset := range []int64{20 << 20, 10 << 20, 0} {
+			if _, err := file.ReadAt(make([]byte, 100), offset); err != nil {
+				t.Error(err)
+			}
+		}
+		if err := file.Close(); err != nil || opening != 1 || store.count.Load() != 0 {
+			t.Errorf("opened %s: %d HEADs for the open and %d for the reads, %v", when, opening, store.count.Load(), err)
+		}
 	}
 }

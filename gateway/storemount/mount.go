@@ -31,8 +31,8 @@ type Options struct {
 	// Uses are the local paths that the store needs, such as a mirror's directory. New
 	// refuses a directory that would hide one.
 	Uses []string
-	// Copies are the store's local copies, if it keeps any. Those can be read while the
-	// store cannot list, and opening another object downloads nothing before it is read.
+	// Copies are the store's local copies, if it keeps any. Their names can be looked up while
+	// the store cannot list, and opening another object downloads nothing before it is read.
 	Copies Copies
 	// Log receives problems that cannot be returned to a program, such as keys that are
 	// not valid paths. Nil discards them.

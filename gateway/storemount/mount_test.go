@@ -120,10 +120,10 @@ func (c *counted) List(ctx context.Context, options *objectstore.ListOptions) it
 	return c.Store.List(ctx, options)
 }
 
-// openMirror opens a mirror of a store that ends with the test.
+// openMirror opens a write-once mirror of a store that ends with the test.
 func openMirror(t *testing.T, store objectstore.Store, policy mirror.Policy) *mirror.Mirror {
 	t.Helper()
-	m, err := mirror.Open(t.Context(), t.TempDir(), store, policy, &mirror.Options{WithoutRemoteScan: true, Verify: true})
+	m, err := mirror.Open(t.Context(), t.TempDir(), store, policy, &mirror.Options{WithoutRemoteScan: true, WriteOnce: true})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -191,7 +192,8 @@ func (r *objectReader) requestNextRange(request context.Context) error {
 func (r *objectReader) openStream(request context.Context, offset int64) error {
 	r.closeStream()
 	ctx, kept, cancel := detachableContext(request)
-	options := &objectstore.GetOptions{IfMatch: r.meta.ETag}
+	// The open has confirmed this version, so a mirror need not ask its remote again for each range.
+	options := &objectstore.GetOptions{IfMatch: r.meta.ETag, Extensions: objectstore.WithExtension(objectstore.Extensions{}, mirror.Confirmed{})}
 	end := r.meta.Size
 	if r.size < maxRange {
 		end = min(end, offset+r.size)

@@ -62,7 +62,10 @@ func play(t *testing.T, tr *trace) (asked traffic) {
 }
 
 func (p *player) open() {
-	options := &mirror.Options{VFS: hollowDisk{vfs.NewSimulated()}, WithoutRemoteScan: true, StreamMisses: true, DetachDownloads: true}
+	options := &mirror.Options{
+		VFS: hollowDisk{vfs.NewSimulated()}, WithoutRemoteScan: true, StreamMisses: true, DetachDownloads: true,
+		WriteOnce: true, WithoutVerification: true, // a hit costs no request, and the hollow disk keeps no bytes
+	}
 	lru, err := mirror.NewLRU(p.trace.limit)
 	kit.Must(p, err)
 	var policy mirror.Policy = lru

@@ -127,9 +127,9 @@ func (s *simulation) startLife() {
 	options := &mirror.Options{
 		VFS: s.files(l), Clock: clock{&s.sched, l}, Random: func() float64 { return 0.5 },
 		DownloadConcurrency: s.config.concurrency, MaxIdleFiles: s.config.maxIdle,
-		IndexInterval: s.config.index, Verify: s.config.verify, MaxRetries: s.config.maxRetries,
+		IndexInterval: s.config.index, WithoutVerification: !s.config.verify, MaxRetries: s.config.maxRetries,
 		RemoteScanInterval: s.config.scan, WithoutRemoteScan: s.config.scan == 0,
-		StreamMisses: s.config.beyond, DetachDownloads: s.config.beyond, Retention: s.retention(),
+		StreamMisses: s.config.beyond, DetachDownloads: s.config.beyond, Retention: s.retention(), WriteOnce: s.config.writeOnce,
 	}
 	l.running.Go(func() {
 		m, err := mirror.Open(context.Background(), root, &remote{Store: s.store, s: s, l: l}, l.policy, options)

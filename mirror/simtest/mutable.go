@@ -163,6 +163,9 @@ func (s *simulation) readMutable(ctx context.Context, l *life, o *op) error {
 	path := o.path()
 	s.mu.Lock()
 	base := s.mutable(path).base
+	if o.read == mirror.ReadThrough && !s.config.writeOnce {
+		base = len(s.mutable(path).stored) - 1 // neither a crash nor a write in progress excuses a confirmed read
+	}
 	s.mu.Unlock()
 	result, err := l.mirror.Get(ctx, path, &objectstore.GetOptions{Extensions: route(o, o.read)})
 	if err != nil {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"sync/atomic"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -19,8 +18,6 @@ type Collectors struct {
 	bytes    *prometheus.CounterVec
 	inFlight *prometheus.GaugeVec
 	failure  atomic.Pointer[error]
-	answered atomic.Int64 // nanoseconds since created; 0 before the first answer
-	created  time.Time
 }
 
 var _ prometheus.Collector = (*Collectors)(nil)
@@ -40,7 +37,6 @@ var _ prometheus.Collector = (*Collectors)(nil)
 func NewCollectors(labels prometheus.Labels) *Collectors {
 	const namespace, subsystem = "stardust", "objectstore"
 	return &Collectors{
-		created: time.Now(), //nolint:forbidigo // measures
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Namespace: namespace, Subsystem: subsystem, Name: "requests_total", ConstLabels: labels,
 			Help: "Calls to the object store that ended.",
@@ -88,19 +84,10 @@ func (c *Collectors) Failure() error {
 	return nil
 }
 
-// LastAnswer returns when the store last sent bytes, or ended a call with anything but a failure.
-// Refusals and throttling are answers too. Before the first, it is when the collectors were made.
-func (c *Collectors) LastAnswer() time.Time { return c.created.Add(time.Duration(c.answered.Load())) }
-
-func (c *Collectors) recordAnswerTime() { c.answered.Store(int64(time.Since(c.created))) }
-
 // count counts a call that ended with err.
 func (c *Collectors) count(op string, err error) {
 	result := Result(err)
 	c.requests.WithLabelValues(op, result).Inc()
-	if result != "canceled" && result != "transient" && result != "error" || objectstore.IsThrottled(err) {
-		c.recordAnswerTime()
-	}
 	switch result {
 	case "canceled":
 	case "denied", "no_space", "transient", "error":

@@ -34,7 +34,7 @@ func New(inner objectstore.Store, collectors *Collectors) objectstore.Store {
 				received.Add(float64(result.End - result.Start))
 				return
 			}
-			result.Body = &counted{result.Body, received, collectors}
+			result.Body = &counted{result.Body, received}
 		},
 	}), inner)
 }
@@ -42,15 +42,13 @@ func New(inner objectstore.Store, collectors *Collectors) objectstore.Store {
 // counted counts the bytes that are read.
 type counted struct {
 	io.ReadCloser
-	bytes      prometheus.Counter
-	collectors *Collectors
+	bytes prometheus.Counter
 }
 
 func (c *counted) Read(p []byte) (int, error) {
 	n, err := c.ReadCloser.Read(p)
 	if n > 0 {
 		c.bytes.Add(float64(n))
-		c.collectors.recordAnswerTime()
 	}
 	return n, err
 }

@@ -196,7 +196,7 @@ func (p program) checkMirror() {
 	serve := func(t *testing.T, upstream string) string {
 		inner := p
 		inner.t = t
-		options := []string{"--upstream", upstream, "--bucket", "mirror", "--scan-interval=-1s", "--anonymous", "--listen"}
+		options := []string{"--upstream", upstream, "--bucket", "mirror", "--scan-interval=-1s", "--write-once", "--anonymous", "--listen"}
 		return inner.serve(slices.Concat([]string{"mirror", "serve"}, flags, options)...) + "/mirror/"
 	}
 	mustRead := func(t *testing.T, url, want string) {

@@ -33,7 +33,7 @@ func Run(t *testing.T, opener storeurl.Opener, url string) {
 	upstream, closer, err := registry.Open(ctx, url, nil)
 	check(err)
 	defer func() { check(closer.Close()) }()
-	m, err := mirror.Open(ctx, t.TempDir(), upstream, &mirror.KeepAll{WithoutWarming: true}, &mirror.Options{Verify: true, WithoutRemoteScan: true})
+	m, err := mirror.Open(ctx, t.TempDir(), upstream, &mirror.KeepAll{WithoutWarming: true}, &mirror.Options{WithoutRemoteScan: true})
 	check(err)
 	defer func() { check(m.Close()) }()
 
@@ -46,8 +46,15 @@ func Run(t *testing.T, opener storeurl.Opener, url string) {
 	check(err)
 	read(upstream, "a/written")
 	read(m, "a/written")
+	read(m, "a/fetched")
+	if hits := m.Handle().Stats().Hits; hits != 2 {
+		t.Errorf("%d of 2 confirmed reads were local", hits)
+	}
+	content = []byte("another client's version")
+	_, err = upstream.Put(ctx, "a/fetched", objectstore.Bytes(content), nil)
+	check(err)
+	read(m, "a/fetched")
 	check(upstream.Delete(ctx, "a/deleted"))
-	read(m, "a/deleted") // only the local copy is left
 
 	_, err = m.Scan(ctx)
 	check(err)

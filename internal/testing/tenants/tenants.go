@@ -34,7 +34,7 @@ const (
 func SidecarFlags() []string { return flagsWith(idleAfter) }
 
 func flagsWith(idleAfter time.Duration) []string {
-	return []string{"--policy", "slatedb", "--root", "tenants/*", "--consistent", "--limit", fmt.Sprint(Limit), "--idle-after", idleAfter.String()}
+	return []string{"--policy", "slatedb", "--root", "tenants/*", "--limit", fmt.Sprint(Limit), "--idle-after", idleAfter.String()}
 }
 
 // Service says where the service runs. All fields are required.

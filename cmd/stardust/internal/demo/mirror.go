@@ -51,7 +51,7 @@ func showMirror(ctx context.Context, s *script) (err error) {
 	s.flush()
 
 	began := time.Now()
-	m, err := mirror.Open(ctx, filepath.Join(s.dir, "mirror"), slow, &mirror.KeepAll{WithoutWarming: true}, &mirror.Options{Verify: true})
+	m, err := mirror.Open(ctx, filepath.Join(s.dir, "mirror"), slow, &mirror.KeepAll{WithoutWarming: true}, &mirror.Options{WriteOnce: true})
 	if err != nil {
 		return err
 	}
@@ -70,6 +70,7 @@ func showMirror(ctx context.Context, s *script) (err error) {
 	}
 	s.say("  mirrored  %v, once the mirror was warm (%v): %.0f times as fast", mirrored.Round(10*time.Microsecond),
 		warm.Round(time.Millisecond), direct.Seconds()/mirrored.Seconds())
+	s.say("\nThis mirror was told that nobody else changes the objects, as --write-once does.\nBy default, it asks the bucket before each read whether its copy is current.")
 	s.say("\nEvery mirrored read was checked against its checksums. Writes go to both, and are\nin the bucket before they return:\n")
 	if _, err := m.Put(ctx, "new", objectstore.Bytes([]byte("written through the mirror")), nil); err != nil {
 		return err
