@@ -8,6 +8,8 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -75,6 +77,35 @@ func TestTheProgramEnforcesItsAccounts(t *testing.T) {
 	p.feed("beside the server", "put db - /private")
 	ann.want(200, "GET /v1/files/private", "").is("beside the server")
 	ann.want(403, "PUT /v1/files/private", "x")
+}
+
+func TestTheProgramLetsNobodyInWithoutItsAccounts(t *testing.T) {
+	need.NoRace(t)
+	t.Parallel()
+	p := newProgram(t)
+	p.feed("a long password", "user add accounts ann")
+	ann, leaked, key, anybody := p.loggedInAs("ann", "a long password"), p.token("leaked"), p.s3Key("key"), p.nobody()
+	p.serve("db")
+	ann.put("docs/report", "figures")
+	link := "GET " + p.run("share accounts /docs/report --server "+p.url) + "v1/files/"
+	path := filepath.Join(p.dir, "accounts")
+	intact, err := os.ReadFile(path)
+	kit.Must(t, err, os.WriteFile(path, append(intact, ','), 0o600))
+	kit.Eventually(t, "the log says why, without a request", func() bool { return strings.Contains(p.log.String(), "is not an accounts file") })
+	anybody.want(503, "GET /readyz", "")
+	anybody.want(200, "GET /healthz", "")
+	anybody.want(503, link, "")
+	key.want(503, "GET /docs/report", "").has("<Code>ServiceUnavailable</Code>")
+	leaked.want(503, "GET /v1/files/docs/report", "").has("accounts_unreadable")
+	for range 21 { // none counts as a guess
+		ann.want(503, "GET /dav/docs/report", "")
+		ann.want(503, "GET /metrics", "")
+	}
+
+	kit.Must(t, os.WriteFile(path, intact, 0o600))
+	ann.want(200, "GET /dav/docs/report", "")
+	anybody.want(200, link, "")
+	anybody.want(200, "GET /readyz", "")
 }
 
 func TestTheProgramEndsShareLinks(t *testing.T) {

@@ -32,7 +32,7 @@ func (f *File) change(edit func(*fileContent) error) error {
 	if err := system.Lock(lock); err != nil {
 		return fmt.Errorf("%s: %w", lock.Name(), err)
 	}
-	if err := f.read(); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := f.read(); err != nil && !f.isYetToBeMade(err) { // a change must not bring deleted accounts back
 		return err
 	}
 	// Others may be reading the current accounts, which stay in force if this
@@ -46,6 +46,7 @@ func (f *File) change(edit func(*fileContent) error) error {
 		return err
 	}
 	f.content = next
+	f.reread() // from now on, a missing file counts as deleted
 	return nil
 }
 

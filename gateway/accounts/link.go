@@ -113,7 +113,7 @@ func (f *File) AllLinks(now time.Time) []Link {
 
 // CheckLink returns the link that a text stands for, or [ErrLink].
 func (f *File) CheckLink(text, database string, now time.Time) (*Link, error) {
-	c := f.current(now)
+	c := f.inForce(now)
 	l := c.parseSignedLink(text)
 	if l == nil {
 		want := secretDigest(text)

@@ -82,7 +82,7 @@ func (l *Logins) isCached(id [32]byte, now time.Time) bool {
 }
 
 func (l *Logins) user(name string, now time.Time) (User, bool) {
-	for _, u := range l.file.current(now).Users {
+	for _, u := range l.file.inForce(now).Users {
 		if u.Name == name {
 			return u, true
 		}

@@ -63,7 +63,7 @@ func (f *File) RemoveToken(name string) error {
 // CheckToken returns the grant of the token with this secret, or nil if there is none.
 func (f *File) CheckToken(secret string, now time.Time) *grant.Grant {
 	want := secretDigest(secret) // the secret has 128 random bits, so a plain digest and comparison leak nothing
-	for _, t := range f.current(now).Tokens {
+	for _, t := range f.inForce(now).Tokens {
 		if t.SHA256 == want {
 			return t.grant()
 		}
@@ -73,7 +73,7 @@ func (f *File) CheckToken(secret string, now time.Time) *grant.Grant {
 
 // Key returns the secret key of an S3 access key and what it grants.
 func (f *File) Key(access string, now time.Time) (secret string, g *grant.Grant, ok bool) {
-	for _, t := range f.current(now).Tokens {
+	for _, t := range f.inForce(now).Tokens {
 		if t.Name == access && t.Secret != "" {
 			return t.Secret, t.grant(), true
 		}
@@ -96,7 +96,7 @@ func (f *File) Keys() map[string]string { return f.KeysAt(time.Time{}) }
 // KeysAt is [File.Keys] for a caller that has a clock.
 func (f *File) KeysAt(now time.Time) map[string]string {
 	keys := make(map[string]string)
-	for _, t := range f.current(now).Tokens {
+	for _, t := range f.inForce(now).Tokens {
 		if t.Secret != "" {
 			keys[t.Name] = t.Secret
 		}

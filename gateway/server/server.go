@@ -142,6 +142,10 @@ func (s *Server) Serve(ctx context.Context, listeners ...net.Listener) error {
 		return nil
 	})
 	serving.Go(func() error {
+		s.watchAccounts(ended)
+		return nil
+	})
+	serving.Go(func() error {
 		<-ended.Done()
 		s.closing.Store(true)
 		wait, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.options.ShutdownTimeout)
@@ -249,6 +253,8 @@ func (s *Server) route(w http.ResponseWriter, r *http.Request, n *requestInfo) {
 		switch {
 		case s.closing.Load():
 			writePlainText(w, http.StatusServiceUnavailable, "stopping")
+		case slices.ContainsFunc(s.sites, func(site *Site) bool { return site.accountsError() != nil }):
+			writePlainText(w, http.StatusServiceUnavailable, "accounts unreadable")
 		case slices.ContainsFunc(s.sites, func(site *Site) bool { return site.options.Behind != nil && site.options.Behind() }):
 			writePlainText(w, http.StatusServiceUnavailable, "behind")
 		default:
@@ -256,6 +262,9 @@ func (s *Server) route(w http.ResponseWriter, r *http.Request, n *requestInfo) {
 		}
 		return
 	case "/metrics":
+		if s.sites[0].refuseIfUnreadable(w, r) {
+			return
+		}
 		if g, _ := s.sites[0].authenticate(w, r); g != nil {
 			n.user = g.Name
 			if g.Bounded() {
