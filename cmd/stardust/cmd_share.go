@@ -18,7 +18,7 @@ import (
 
 func newShareCommand(e *env) *cobra.Command {
 	var link accounts.Link
-	var server string
+	var server, database string
 	var life time.Duration
 	cmd := &cobra.Command{
 		Use: "share ACCOUNTS PATH", Short: "Create a read-only link to a file or directory", GroupID: groupTransfer,
@@ -26,8 +26,11 @@ func newShareCommand(e *env) *cobra.Command {
 The link works until it expires, or until that file or directory is deleted. PATH must
 exist now. If another file later takes its name, the link does not show that one.
 
-The link shows the current state, or a fixed revision with --at. Once a server has seen
-the link, that revision is not forgotten until the link ends.
+The link shows the current state, or a fixed revision with --at, and no other version.
+Once a server has seen the link, that revision is not forgotten until the link ends.
+
+A link opens only one database. If ACCOUNTS has served several, choose one with
+--database.
 
 share --list ACCOUNTS lists the links, including those made through the server. A link
 whose file was deleted stays in the list until a server has noticed that.
@@ -45,7 +48,7 @@ revokes all links.`,
 	cmd.Flags().StringVar(&server, "server", "http://127.0.0.1:8080", "the server's address")
 	cmd.Flags().Int64Var(&link.At, "at", 0, "pin the link to this revision")
 	ageVar(cmd.Flags(), &life, "expires", 7*24*time.Hour, "how long the link works")
-	cmd.Flags().StringVar(&link.Database, "database", "", "the database's name, when the server has several")
+	cmd.Flags().StringVar(&database, "database", "", "the database's file, or its name where a server has several")
 	cmd.RunE = func(_ *cobra.Command, args []string) error {
 		people, err := accounts.Open(args[0], *revoke)
 		if err != nil {
@@ -66,6 +69,11 @@ revokes all links.`,
 		}
 		link.Root, link.Expires = localname.Stored(strings.Trim(args[1], "/")), e.Now().Add(life).UTC().Truncate(time.Second)
 		link.Made = e.Now()
+		chosen, err := chooseDatabase(people.Databases(), database)
+		if err != nil {
+			return err
+		}
+		link.Database, link.DatabaseID = chosen.Name, chosen.ID
 		text, err := people.AddLink(&link)
 		if err != nil {
 			return err

@@ -3,10 +3,8 @@ package main
 import (
 	"fmt"
 	"net/url"
-	"path/filepath"
 	"slices"
 
-	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/tokenfile"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/gateway/server"
@@ -48,19 +46,14 @@ func (f *databaseServeFlags) loadToken(e *env, database string) (serverToken, er
 	if f.token != "" {
 		return serverToken{f.token, "$" + envToken}, nil
 	}
-	place := open.Redacted(database)
 	if !e.UsesBucket(database) {
 		secret, errBeside := tokenfile.Load(database + tokenfile.Suffix)
 		if errBeside == nil {
 			return serverToken{secret, database + tokenfile.Suffix}, nil
 		}
 		e.Notice("the token is not kept beside the database: %v", errBeside)
-		var err error
-		if place, err = filepath.Abs(database); err != nil {
-			return serverToken{}, err
-		}
 	}
-	secret, path, err := tokenfile.LoadFromConfig(place)
+	secret, path, err := tokenfile.LoadFromConfig(databasePlace(database))
 	if err != nil {
 		return serverToken{}, fmt.Errorf("there is no place for the server's token (%w): set %s, or give --users", err, envToken)
 	}

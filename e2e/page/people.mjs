@@ -97,6 +97,7 @@ try {
   await row('guide.md').getByRole('link').click();
   check('a link to a directory shows it at its revision', (await page.locator('.preview .markdown').textContent()).includes('first'));
   check('a link cannot change anything', await page.getByRole('button', { name: 'Delete' }).count() === 0);
+  check('a link offers no history', await button('History').count() === 0 && await page.getByRole('heading', { name: 'Versions' }).count() === 0);
   await fresh(file);
   await page.locator('.preview pre').waitFor();
   check('a link to a file shows it alone', (await page.getByRole('heading', { name: 'readme.txt' }).count()) === 1);

@@ -38,7 +38,10 @@ func (f *File) change(edit func(*fileContent) error) error {
 	// Others may be reading the current accounts, which stay in force if this
 	// fails.
 	old := f.content
-	next := &fileContent{slices.Clone(old.Users), slices.Clone(old.Tokens), slices.Clone(old.Links), slices.Clone(old.LinkKey), slices.Clone(old.Revoked)}
+	next := &fileContent{
+		slices.Clone(old.Users), slices.Clone(old.Tokens), slices.Clone(old.Links), slices.Clone(old.Databases),
+		slices.Clone(old.LinkKey), slices.Clone(old.Revoked),
+	}
 	if err := edit(next); err != nil {
 		return err
 	}

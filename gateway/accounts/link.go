@@ -16,12 +16,14 @@ type Link struct {
 	At       int64     `json:"a,omitempty"` // the revision; zero is the present
 	Database string    `json:"d,omitempty"` // its name, where a server has several
 	Expires  time.Time `json:"e"`
-	// Made is when the link was made. It shows nothing that was gone by then; without a
-	// time, a link to the present shows all history.
+	// Made is when the link was made. Without a time, a link to the present shows whatever has its path.
 	Made time.Time `json:"m,omitzero"`
 
 	// ID names a stored link in lists and revocations. It is no secret.
 	ID string `json:"id,omitempty"`
+	// DatabaseID is the [Database.ID] of the only database that the link opens. Empty means the one in
+	// which the link is first visited.
+	DatabaseID string `json:"databaseId,omitempty"`
 	// Entity is the node that was shared. Zero means the one that was at Root when the link
 	// was made.
 	Entity int64 `json:"entity,omitempty"`
@@ -39,6 +41,9 @@ type Link struct {
 func (l *Link) MadeBy(g *grant.Grant) bool {
 	return l.Maker != "" && l.Maker == g.Name && l.MakerAccount == g.Account
 }
+
+// IsFor reports whether the link may open the database with an ID.
+func (l *Link) IsFor(databaseID string) bool { return l.DatabaseID == "" || l.DatabaseID == databaseID }
 
 // storedLink is a share link as the accounts file stores it.
 type storedLink struct {

@@ -59,7 +59,7 @@ func TestAnAccountPatchesAndReadsOnlyWhatIsItsOwn(t *testing.T) {
 	whole := serve(t, h, &grant.Grant{Write: true}) + "/v1/attributes/bucket/"
 	confined := serve(t, h, &grant.Grant{Write: true, Root: "bucket"}) + "/v1/attributes/"
 	reader := serve(t, h, &grant.Grant{}) + "/v1/attributes/bucket/"
-	link := serve(t, h, &grant.Grant{Root: "bucket", HideRemoved: true}) + "/v1/attributes/"
+	link := serve(t, h, &grant.Grant{Root: "bucket", PresentOnly: true}) + "/v1/attributes/"
 
 	for i, c := range []struct {
 		path, members   string

@@ -50,7 +50,7 @@ const maxChanges, maxAskedChanges = 200, 100_000
 
 func newCommit(ctx context.Context, t *stardust.Transaction, changes history.Changes) Commit {
 	c := Commit{Revision: t.ID, Time: t.Time.UTC(), Changes: []Change{}, More: changes.Total - len(changes.List)}
-	if !isShareLinkRequest(ctx) {
+	if !isShareLinkRequest(ctx) { // a visitor must not learn the names with which people log in
 		c.Author = t.Author()
 	}
 	if !grant.From(ctx).Bounded() { // a branch may lie outside the account's directory
@@ -74,15 +74,6 @@ func changedAttributes(ctx context.Context, changes history.Changes) map[string]
 		}
 	}
 	return byEntity
-}
-
-// author returns who committed a revision, if the request may know that. The holder of a share link
-// must not learn the names with which people log in.
-func (h *Handler) author(ctx context.Context, revision int64) (string, error) {
-	if isShareLinkRequest(ctx) {
-		return "", nil
-	}
-	return h.db.RevisionAuthor(revision)
 }
 
 // maxSkippedCommits is the most commits that one request skips because they changed nothing at its path.
@@ -135,9 +126,6 @@ func (h *Handler) commitsPage(r *http.Request) (page []Commit, next int64, err e
 	if before > latest.Revision() {
 		before = 0
 	}
-	if at := grant.From(r.Context()).At; at != 0 {
-		before = min(cmp.Or(before, at+1), at+1)
-	}
 	if boolParam(r, "runs") {
 		text := cmp.Or(r.URL.Query().Get("changes"), strconv.Itoa(maxChanges))
 		changes, err := strconv.Atoi(text)
@@ -151,7 +139,7 @@ func (h *Handler) commitsPage(r *http.Request) (page []Commit, next int64, err e
 }
 
 func (h *Handler) commitsBefore(ctx context.Context, path string, before int64, limit int) (page []Commit, next int64, err error) {
-	top, since, err := h.visibleHistory(ctx, 0)
+	top, err := h.historyRoot(ctx)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -160,8 +148,6 @@ func (h *Handler) commitsBefore(ctx context.Context, path string, before int64, 
 		switch id := c.Transaction.ID; {
 		case err != nil:
 			return nil, 0, err
-		case id <= since:
-			return page, 0, nil
 		case c.Changes.Total == 0 && passed < maxSkippedCommits:
 			passed++
 		case c.Changes.Total == 0, len(page) == limit:
@@ -179,15 +165,14 @@ const maxChangesPerPage = 20_000
 // runsBefore returns a page of the log before a revision, with one entry for each run. changes limits the changes
 // listed per entry.
 func (h *Handler) runsBefore(ctx context.Context, path string, before int64, limit, changes int) (page []Commit, next int64, err error) {
-	top, since, err := h.visibleHistory(ctx, 0)
+	top, err := h.historyRoot(ctx)
 	if err != nil {
 		return nil, 0, err
 	}
 	options := &history.ChangesOptions{Scope: top.scope(path), Limit: changes}
-	options.Scope.Since = since
 	page, passed, counted := []Commit{}, 0, 0
 	for run, err := range history.Runs(ctx, h.db, before, options) {
-		if err != nil || run.Transaction.ID <= since {
+		if err != nil {
 			return page, 0, err
 		}
 		c := newRun(ctx, &run)
@@ -215,7 +200,7 @@ func newRun(ctx context.Context, run *history.RunEntry) Commit {
 	if !grant.From(ctx).Bounded() { // a tag or a message may tell of other people's files
 		c.Tags, c.Message = run.Tags, run.Transaction.Message()
 	}
-	if run.Run != nil && !isShareLinkRequest(ctx) {
+	if run.Run != nil {
 		c.Command, c.Host = run.Run.Command, run.Run.Host
 	}
 	return c
@@ -322,17 +307,17 @@ type timedVersion struct {
 }
 
 func (h *Handler) versions(r *http.Request) ([]timedVersion, error) {
-	ctx, g := r.Context(), grant.From(r.Context())
+	ctx := r.Context()
+	top, err := h.historyRoot(ctx)
+	if err != nil {
+		return nil, err
+	}
 	_, record, absent := h.resolve(r)
-	if absent != nil && (boolParam(r, "entity") || r.URL.Query().Has("at") || g.At != 0) {
+	if absent != nil && (boolParam(r, "entity") || r.URL.Query().Has("at")) {
 		return nil, absent
 	}
 	if pathOf(r) == "" {
 		return nil, badRequest("path: the root has no versions; see /v1/commits/")
-	}
-	top, err := h.grantRoot(ctx)
-	if err != nil {
-		return nil, err
 	}
 	var all []history.Version
 	if boolParam(r, "entity") {
@@ -343,23 +328,13 @@ func (h *Handler) versions(r *http.Request) ([]timedVersion, error) {
 	if err != nil || len(all) == 0 {
 		return []timedVersion{}, cmp.Or(absent, err)
 	}
-	since, err := h.firstVisibleRevision(ctx, top, all[0].Since)
-	if err != nil {
-		return nil, err
-	}
 	versions := []timedVersion{}
 	for _, v := range all {
-		if g.At != 0 && v.Since > g.At || v.Until != 0 && v.Until <= since {
-			continue
-		}
-		author, err := h.author(ctx, v.Since)
+		author, err := h.db.RevisionAuthor(v.Since)
 		if err != nil {
 			return nil, err
 		}
 		versions = append(versions, timedVersion{newTimedRecord(v.Record, v.Time.UTC()), cmp.Or(v.Path, "/"), v.Since, v.Until, v.Removed, author})
-	}
-	if len(versions) == 0 && absent != nil {
-		return nil, absent
 	}
 	return versions, nil
 }

@@ -200,6 +200,8 @@ type Site struct {
 	Working func([]accounts.Link) []accounts.Link
 	// Database is the database's name, where the server has several.
 	Database string
+	// DatabaseID returns the [accounts.Link.DatabaseID] of the database's links. Nil means that they have none.
+	DatabaseID func() (string, error)
 	// Base is what the server's paths begin with, and Prefix what precedes the handler's.
 	// Neither ends in a slash.
 	Base, Prefix string

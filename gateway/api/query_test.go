@@ -100,7 +100,7 @@ func TestCountsAndSuggestionsRevealOnlyWhatAnAccountMayRead(t *testing.T) {
 	access.Engine(db).Catalog.Answers().AddedCost.Store(1 << 30) // so that each query leaves its answer for the next account
 	h := api.New(db, nil)
 	owner := serve(t, h, &grant.Grant{})
-	confined, link := serve(t, h, &grant.Grant{Root: "home"}), serve(t, h, &grant.Grant{Root: "home", HideRemoved: true})
+	confined, link := serve(t, h, &grant.Grant{Root: "home"}), serve(t, h, &grant.Grant{Root: "home", PresentOnly: true})
 	for _, c := range []struct{ request, confined, link string }{ // an empty answer is a refusal
 		{"count/?", `"count":1,`, `"count":1,`},
 		{"count/?where=owner!=x", `"count":1,`, ""},
@@ -118,7 +118,7 @@ func TestCountsAndSuggestionsRevealOnlyWhatAnAccountMayRead(t *testing.T) {
 		{"suggestions/?", `"value":"paid"`, ""},
 		{"suggestions/?text=app/state=", "", ""},
 		{"suggestions/?text=app/state>a owner=", "", ""},
-		{"commits/?runs=true", `["owner"]`, `"patched"`},
+		{"commits/?runs=true", `["owner"]`, ""},
 	} {
 		expectAnswer(t, owner, c.request, http.StatusOK, "")
 		for base, want := range map[string]string{confined: c.confined, link: c.link} {

@@ -29,13 +29,13 @@ func TestTagsAndTimesNameRevisionsWithinTheGrant(t *testing.T) {
 		t.Fatal(err)
 	}
 	h := api.New(db, nil)
-	all, since, pinned := serve(t, h, nil), serve(t, h, &grant.Grant{Since: now.Revision}), serve(t, h, &grant.Grant{At: now.Revision})
+	all, present, pinned := serve(t, h, nil), serve(t, h, &grant.Grant{PresentOnly: true}), serve(t, h, &grant.Grant{At: now.Revision})
 	unescaped := when.In(time.FixedZone("", 3600)).Format("2006-01-02T15:04:05.000000000Z07:00") // its + arrives as a space
 	for _, name := range []string{"v1", unescaped, url.QueryEscape(unescaped)} {
 		if _, body := do(t, "GET", all+"/v1/files/f?at="+name, ""); body != "old" {
 			t.Errorf("at %s: %s", name, body)
 		}
-		for _, base := range []string{since, pinned} {
+		for _, base := range []string{present, pinned} {
 			if resp, body := do(t, "GET", base+"/v1/files/f?at="+name, ""); resp.StatusCode != http.StatusForbidden {
 				t.Errorf("at %s, which the grant hides: %s: %s", name, resp.Status, body)
 			}

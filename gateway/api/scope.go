@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -44,19 +43,22 @@ func requireWholeTree(ctx context.Context) error {
 }
 
 // isShareLinkRequest reports whether a request comes by a share link.
-func isShareLinkRequest(ctx context.Context) bool {
-	g := grant.From(ctx)
-	return g.At != 0 || g.HideRemoved
-}
+func isShareLinkRequest(ctx context.Context) bool { return grant.From(ctx).HidesHistory() }
 
 // effectiveRevision returns the revision that a request sees when it asks for one, zero being
 // the present.
-func effectiveRevision(ctx context.Context, asked int64) (int64, error) {
-	revision, ok := grant.From(ctx).Revision(asked)
-	if !ok {
-		return 0, hiddenRevisionError(asked)
+func (h *Handler) effectiveRevision(ctx context.Context, asked int64) (int64, error) {
+	g := grant.From(ctx)
+	if revision, ok := g.Revision(asked); ok {
+		return revision, nil
 	}
-	return revision, nil
+	if g.At == 0 { // a link to the present may name that by its number
+		now, err := h.db.Snapshot()
+		if err != nil || now.Revision() == asked {
+			return asked, err
+		}
+	}
+	return 0, hiddenRevisionError(asked)
 }
 
 func hiddenRevisionError(revision int64) error {
@@ -66,7 +68,7 @@ func hiddenRevisionError(revision int64) error {
 // objectsAt returns the database's operations at the revision that a request asks for, zero being
 // the present.
 func (h *Handler) objectsAt(ctx context.Context, asked int64) (stardust.Objects, error) {
-	revision, err := effectiveRevision(ctx, asked)
+	revision, err := h.effectiveRevision(ctx, asked)
 	if err != nil {
 		return stardust.Objects{}, err
 	}
@@ -103,7 +105,7 @@ func (h *Handler) snapshot(r *http.Request) (*stardust.Snapshot, error) {
 }
 
 func (h *Handler) snapshotAt(ctx context.Context, asked int64) (*stardust.Snapshot, error) {
-	switch at, err := effectiveRevision(ctx, asked); {
+	switch at, err := h.effectiveRevision(ctx, asked); {
 	case err != nil:
 		return nil, err
 	case at == 0:
@@ -165,28 +167,26 @@ func (h *Handler) pastSnapshot(ctx context.Context, revision int64) (*stardust.S
 	if err != nil || grant.From(ctx).At != 0 {
 		return then, err
 	}
-	top, since, err := h.visibleHistory(ctx, revision)
+	top, err := h.grantRoot(ctx)
 	if err != nil {
 		return nil, err
 	}
 	switch same, err := top.isIn(then.Tree().WithContext(ctx)); {
 	case err != nil:
 		return nil, err
-	case since > revision:
-		return nil, hiddenRevisionError(revision)
 	case !same:
 		return nil, newProblem(stardust.StatusNotFound, "", `"/" does not exist at revision `+strconv.FormatInt(revision, 10), http.StatusNotFound)
 	}
 	return then, nil
 }
 
-// visibleHistory returns the node that a request is confined to, and the first revision that it may see; see
-// [Handler.firstVisibleRevision].
-func (h *Handler) visibleHistory(ctx context.Context, after int64) (top grantRoot, since int64, err error) {
-	if top, err = h.grantRoot(ctx); err == nil {
-		since, err = h.firstVisibleRevision(ctx, top, after)
+// historyRoot returns the node whose history a request may read. Each route that tells of other revisions than
+// one asks here first, so that a share link reveals no earlier version or name.
+func (h *Handler) historyRoot(ctx context.Context) (grantRoot, error) {
+	if isShareLinkRequest(ctx) {
+		return grantRoot{}, newProblem(stardust.StatusUnavailable, codeBounded, "a link shows one state, and no history", http.StatusForbidden)
 	}
-	return top, since, err
+	return h.grantRoot(ctx)
 }
 
 // grantRoot is the node that a grant is confined to. It is known by its entity, since an earlier node at the same path may
@@ -199,20 +199,12 @@ type grantRoot struct {
 const noEntity = -1
 
 func (h *Handler) grantRoot(ctx context.Context) (grantRoot, error) {
-	g := grant.From(ctx)
-	top, tree := grantRoot{path: g.Path("")}, h.currentTree(ctx)
+	top := grantRoot{path: grant.From(ctx).Path("")}
 	if top.path == "" {
 		return top, nil
 	}
-	if g.At != 0 {
-		pinned, err := h.db.AsOf(g.At)
-		if err != nil {
-			return top, err
-		}
-		tree = pinned.Tree().WithContext(ctx)
-	}
 	var err error
-	top.entity, err = entityAt(tree, top.path)
+	top.entity, err = entityAt(h.currentTree(ctx), top.path)
 	return top, err
 }
 
@@ -239,48 +231,4 @@ func entityAt(tree stardust.Tree, path string) (int64, error) {
 		return noEntity, nil
 	}
 	return record.Entity, err
-}
-
-// firstVisibleRevision returns the first revision that a request may see. Only the commits after a revision
-// are looked at, so a result up to that revision may be too low.
-func (h *Handler) firstVisibleRevision(ctx context.Context, top grantRoot, after int64) (int64, error) {
-	g := grant.From(ctx)
-	since := g.Since
-	if !g.HideRemoved {
-		return since, nil
-	}
-	after = max(after, since)
-	for t, err := range h.db.Transactions(after + 1) {
-		if err == nil {
-			err = ctx.Err()
-		}
-		if err != nil {
-			return 0, err
-		}
-		if removes, err := h.removesBeneath(ctx, &t, after, top); err != nil {
-			return 0, err
-		} else if removes {
-			kept, err := h.db.KeptFrom(t.ID)
-			if err != nil {
-				return 0, err
-			}
-			since = kept.Revision()
-		}
-		after = t.ID
-	}
-	return since, nil
-}
-
-// attributeParent is the attribute that a node loses when it is removed, and changes when it moves.
-const attributeParent = "stardust/object/parent"
-
-// removesBeneath reports whether a transaction, which follows a revision, deleted something beneath
-// a root or moved it out.
-func (h *Handler) removesBeneath(ctx context.Context, t *stardust.Transaction, previous int64, top grantRoot) (bool, error) {
-	moves := func(fact stardust.Fact) bool { return fact.Attribute == attributeParent && fact.Entity <= previous }
-	if !slices.ContainsFunc(t.Facts, moves) {
-		return false, nil
-	}
-	changes, err := history.ChangesOf(ctx, h.db, t, &history.ChangesOptions{Scope: top.scope(top.path), Limit: 1})
-	return changes.Counts[history.Removed] > 0, err
 }

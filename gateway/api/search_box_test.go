@@ -210,7 +210,7 @@ func TestWordsAreFoundOnlyInWhatAnAccountMayRead(t *testing.T) {
 	putWithAttributes(t, db, "home/named", `title plain "app/state" hidden "stardust/tags" {kind tagged}`)
 	h := api.New(db, nil)
 	owner := serve(t, h, &grant.Grant{})
-	confined, link := serve(t, h, &grant.Grant{Root: "home"}), serve(t, h, &grant.Grant{Root: "home", HideRemoved: true})
+	confined, link := serve(t, h, &grant.Grant{Root: "home"}), serve(t, h, &grant.Grant{Root: "home", PresentOnly: true})
 	for _, c := range []struct{ text, owner, confined, link string }{
 		{"named", "/home/named", "/named", "/named"},
 		{"plain", "/home/named /outside", "/named", ""},

@@ -97,7 +97,7 @@ func TestASearchShowsAnAccountOnlyWhatItMayRead(t *testing.T) {
 	putWithAttributes(t, db, "home/mine", `owner ada "program/state" hidden`)
 	putWithAttributes(t, db, "homely/hidden", `owner ada "not owner" ada`)
 	confined := serve(t, h, &grant.Grant{Root: "home", Write: true})
-	link := serve(t, h, &grant.Grant{Root: "home", HideRemoved: true})
+	link := serve(t, h, &grant.Grant{Root: "home", PresentOnly: true})
 	for _, c := range []struct {
 		base, name, value string
 		status            int

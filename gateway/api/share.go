@@ -130,6 +130,9 @@ func (h *Handler) createShare(w http.ResponseWriter, r *http.Request, schema *hu
 		Root: path, Entity: record.Entity, At: in.At, Revision: latest.Revision(), Database: site.Database,
 		Made: now, Expires: now.Add(life).Truncate(time.Second), Maker: g.Name, MakerAccount: g.Account,
 	}
+	if link.DatabaseID, err = site.databaseID(); err != nil {
+		return nil, err
+	}
 	text, err := site.Accounts.AddLink(link)
 	switch {
 	case errors.Is(err, accounts.ErrTooManyLinks):
@@ -140,6 +143,13 @@ func (h *Handler) createShare(w http.ResponseWriter, r *http.Request, schema *hu
 		return nil, explainReadOnlyAccounts(err)
 	}
 	return &NewShare{newShare(g, link), site.Prefix + LinkPath + text + "/"}, nil
+}
+
+func (s *Site) databaseID() (string, error) {
+	if s.DatabaseID == nil {
+		return "", nil
+	}
+	return s.DatabaseID()
 }
 
 func newShare(g *grant.Grant, l *accounts.Link) Share {
@@ -153,9 +163,13 @@ func (h *Handler) managedLinks(ctx context.Context) ([]accounts.Link, error) {
 		return nil, err
 	}
 	g, site := grant.From(ctx), h.options.Site
+	databaseID, err := site.databaseID()
+	if err != nil {
+		return nil, err
+	}
 	return slices.DeleteFunc(site.Accounts.AllLinks(site.Now()), func(link accounts.Link) bool {
 		managed := link.MadeBy(g) || g.Write && !g.Bounded()
-		return link.Database != site.Database || !managed
+		return link.Database != site.Database || !link.IsFor(databaseID) || !managed
 	}), nil
 }
 

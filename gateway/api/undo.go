@@ -72,19 +72,11 @@ func (h *Handler) addUndoRoutes() {
 }
 
 func (h *Handler) undo(ctx context.Context, in *UndoRequest) (*Undone, error) {
-	after := in.Revision - 1
-	if in.Run { // the run may begin far earlier
-		after = 0
-	}
-	top, since, err := h.visibleHistory(ctx, after)
+	top, err := h.historyRoot(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if in.Revision <= since {
-		return nil, hiddenRevisionError(in.Revision - 1)
-	}
 	g, scope := grant.From(ctx), top.scope(top.path)
-	scope.Since = since
 	outcome, err := history.TakeBack(ctx, h.db, in.Revision, &history.UndoOptions{Scope: scope, Path: in.Path, Run: in.Run, Guard: accountGuard{g}})
 	return newUndone(outcome, len(splitPath(top.path))), err
 }
@@ -146,10 +138,8 @@ func (h *Handler) addDeletedFileRoutes() {
 
 // deletionScope returns the part of the history whose deletions a request may see.
 func (h *Handler) deletionScope(ctx context.Context) (history.Scope, error) {
-	top, since, err := h.visibleHistory(ctx, 0)
-	scope := top.scope(top.path)
-	scope.Since = since
-	return scope, err
+	top, err := h.historyRoot(ctx)
+	return top.scope(top.path), err
 }
 
 func (h *Handler) restoreDeleted(ctx context.Context, in *RestoreDeletedRequest) error {
@@ -195,7 +185,7 @@ func (h *Handler) listDeletedFiles(r *http.Request) (*Deletions, error) {
 			if last.Time, err = h.times.Of(h.db, d.Revision); err != nil {
 				return nil, err
 			}
-			if last.Author, err = h.author(ctx, d.Revision); err != nil {
+			if last.Author, err = h.db.RevisionAuthor(d.Revision); err != nil {
 				return nil, err
 			}
 		}

@@ -94,11 +94,12 @@ func TestThePastBeyondARootStaysOutOfReach(t *testing.T) {
 	if got, err := owner.Listing(ctx, "", nil); err != nil || got.Count != 1 {
 		t.Errorf("the guest brought back %+v, %v", got.Entries, err)
 	}
-	link := as(&grant.Grant{Name: "link", Root: "home", HideRemoved: true})
-	for c, want := range map[*client.Client]string{owner: "bob", link: ""} {
-		if commits, err := c.Commits(ctx, "", 0, 1); err != nil || len(commits) != 1 || commits[0].Author != want {
-			t.Errorf("the last commit is %+v, %v; want it by %q", commits, err, want)
-		}
+	link := as(&grant.Grant{Name: "link", Root: "home", PresentOnly: true})
+	if commits, err := owner.Commits(ctx, "", 0, 1); err != nil || len(commits) != 1 || commits[0].Author != "bob" {
+		t.Errorf("the last commit is %+v, %v; want it by bob", commits, err)
+	}
+	if commits, err := link.Commits(ctx, "", 0, 1); err == nil {
+		t.Errorf("a link sees %+v", commits)
 	}
 	if deleted, _, err := link.Deleted(ctx, "", 0); err != nil || len(deleted) != 0 {
 		t.Errorf("a link sees %+v, %v", deleted, err)
@@ -120,8 +121,6 @@ func TestRunsTellOnlyWhatAGrantShows(t *testing.T) {
 	for want, g := range map[string]*grant.Grant{
 		"4 [] false;0 [midway] true;": {Name: "ann"},
 		"3 [] false;":                 {Name: "bob", Root: "home"},
-		"1 [] false;":                 {Name: "link", Root: "home", Since: revisions[0]},
-		"":                            {Name: "link", Root: "home", Since: revisions[0], At: revisions[0]},
 	} {
 		c, _ := client.New(serve(t, api.New(db, nil), g), nil)
 		runs, err := c.Runs(t.Context(), "", 0, 0)

@@ -24,13 +24,10 @@ type Grant struct {
 	// of other nodes that once had this path is hidden.
 	Root string
 	// At shows the tree as it was at this revision and nothing else. Zero allows the
-	// latest state and any revision that the request asks for.
+	// latest state, and without PresentOnly any revision that the request asks for.
 	At int64
-	// Since hides the history before this revision.
-	Since int64
-	// HideRemoved also hides the history before the latest removal beneath Root, so that
-	// nothing can be read once it is deleted or moved out.
-	HideRemoved bool
+	// PresentOnly shows the latest state and no other.
+	PresentOnly bool
 }
 
 type (
@@ -67,8 +64,11 @@ func Revoked(ctx context.Context) bool {
 
 // Bounded reports whether the grant shows less than the whole database.
 func (g *Grant) Bounded() bool {
-	return strings.Trim(g.Root, "/") != "" || g.At != 0 || g.Since != 0 || g.HideRemoved
+	return strings.Trim(g.Root, "/") != "" || g.HidesHistory()
 }
+
+// HidesHistory reports whether the grant shows only one state, as that of a share link does.
+func (g *Grant) HidesHistory() bool { return g.At != 0 || g.PresentOnly }
 
 // Path maps a request path to a tree path. No path can escape Root, since the database
 // rejects ".." as a name.
@@ -101,7 +101,7 @@ func splitPath(path string) []string {
 // being the present. It reports whether the grant allows that.
 func (g *Grant) Revision(asked int64) (at int64, ok bool) {
 	if g.At == 0 {
-		return asked, asked == 0 || asked >= g.Since
+		return asked, asked == 0 || !g.PresentOnly
 	}
 	return g.At, asked == 0 || asked == g.At
 }

@@ -39,13 +39,15 @@ func (s *Site) refuseIfUnreadable(w http.ResponseWriter, r *http.Request) bool {
 	return true
 }
 
-// watchAccounts logs when accounts stop being readable, and when they are back, until ctx ends.
+// watchAccounts logs when accounts stop being readable, and when they are back, until ctx ends. It also notes the
+// new ID of a database that gets its first commit.
 func (s *Server) watchAccounts(ctx context.Context) {
 	ticker := time.NewTicker(watchEvery)
 	defer ticker.Stop()
 	logged := make(map[*accounts.File]string) // sites may share a file
 	for {
 		for _, site := range s.sites {
+			site.noteDatabase()
 			switch file, err := site.options.Accounts, site.accountsError(); {
 			case err != nil && err.Error() != logged[file]:
 				s.options.Logger.Error("refusing all logins and links until the accounts file can be read", "error", err)

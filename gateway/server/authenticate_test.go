@@ -14,7 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/accounts"
 	"github.com/stardustdb/stardust/gateway/server"
 )
@@ -88,16 +87,17 @@ func TestALinkShowsNothingThatWasGoneWhenItWasMade(t *testing.T) {
 	w.must(err)
 	for _, link := range []string{present, fixed} {
 		w.want(403, "GET", fmt.Sprint(link, "v1/files/embarrassing?at=", gone.Revision), "")
-		w.want(200, "GET", fmt.Sprint(link, "v1/files/tidy?at=", tidy.Revision), "")
-		for _, path := range []string{"v1/commits/", "v1/history/tidy"} {
-			if _, text := w.want(200, "GET", link+path, ""); strings.Contains(text, "embarrassing") {
-				t.Errorf("%s: %s", path, text)
-			}
-		}
+		w.want(200, "GET", link+"v1/files/tidy", "")
+		w.want(403, "GET", link+"v1/commits/", "")
+		w.want(403, "GET", link+"v1/history/tidy", "")
 	}
-	for lines := bufio.NewScanner(w.follow(present+"v1/changes/?from=1", nil)); !strings.Contains(lines.Text(), "later"); {
-		if !lines.Scan() || strings.Contains(lines.Text(), "embarrassing") {
-			t.Fatal(lines.Text(), lines.Err())
+	streams := []io.Reader{w.follow(present+"v1/changes/?from=1", nil), w.follow(present+"v1/changes/", http.Header{"Last-Event-Id": {"1"}})}
+	w.put("public/news", "x")
+	for _, stream := range streams {
+		for lines := bufio.NewScanner(stream); !strings.Contains(lines.Text(), "news"); {
+			if !lines.Scan() || strings.Contains(lines.Text(), "embarrassing") || strings.Contains(lines.Text(), "later") {
+				t.Fatal(lines.Text(), lines.Err())
+			}
 		}
 	}
 	w.want(403, "GET", w.share(`{"path":"/"}`)+"v1/transactions", "")
@@ -136,26 +136,6 @@ func TestALinkHidesWhatReachesTheServerLate(t *testing.T) {
 	w.want(200, "GET", link+"v1/files/", "")
 	w.must(w.db.Tree().Remove(secret.Entity, 0))
 	w.want(403, "GET", fmt.Sprint(link, "v1/files/secret?at=", secret.Revision), "")
-}
-
-func TestForgettingShowsALinkNothingOlder(t *testing.T) {
-	w := run(t, false, server.Options{}, server.ServerOptions{})
-	tree := w.db.Tree()
-	old, err := tree.Put("public/embarrassing", strings.NewReader("x"), nil)
-	w.must(err)
-	_, err = tree.Move(old.Entity, old.Parent, "tidy", 0, false)
-	w.must(err)
-	link := w.share(`{"path":"/public"}`)
-	_, err = tree.Put("public/tidy", strings.NewReader("y"), nil)
-	w.must(err)
-	w.must(w.db.SetTag(t.Context(), "old", old.Revision))
-	_, err = w.db.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 1})
-	w.must(err)
-	for _, path := range []string{"v1/commits/", "v1/history/tidy"} {
-		if _, text := w.want(200, "GET", link+path, ""); strings.Contains(text, "embarrassing") {
-			t.Errorf("%s: %s", path, text)
-		}
-	}
 }
 
 // late is a body that does something when the server asks for it.

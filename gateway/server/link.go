@@ -47,13 +47,14 @@ func (s *Site) serveLink(w http.ResponseWriter, r *http.Request, rest string) {
 }
 
 // KeepLinked keeps the revisions that links show from being forgotten, also those of later links,
-// and notes in the accounts file which links have ended, until stop is called. [Server.Serve] calls
-// it. Call it yourself if a policy is applied before that, or if there is no Server. While it is in
-// force, another call does nothing.
+// and notes in the accounts file which links have ended, until stop is called. It also lists the
+// database there. [Server.Serve] calls it. Call it yourself if a policy is applied before that, or if
+// there is no Server. While it is in force, another call does nothing.
 func (s *Site) KeepLinked() (stop func()) {
 	if s.options.Accounts == nil || !s.keepsLinked.CompareAndSwap(false, true) {
 		return func() {}
 	}
+	s.noteDatabase()
 	end, err := s.db.KeepNeeded("share link", s.revisionsNeededByLinks)
 	if err != nil { // the database is closed already
 		return func() {}
@@ -69,7 +70,8 @@ func (s *Site) KeepLinked() (stop func()) {
 func (s *Site) revisionsNeededByLinks() (needs []stardust.Need) {
 	s.options.Accounts.Refresh() // a link may have been made just now, by another process
 	links := slices.DeleteFunc(s.options.Accounts.Links(s.options.Now()), func(link accounts.Link) bool {
-		return link.Database != s.options.Name
+		isOwn, _ := s.owns(&link)
+		return !isOwn
 	})
 	s.linkStates.keepOnly(links)
 	for i, state := range s.linkStatesOf(links) {
@@ -106,6 +108,10 @@ func (s *Site) linkGrant(text string, now time.Time) *grant.Grant {
 	if err != nil {
 		return nil
 	}
+	if isOwn, err := s.owns(link); err != nil || !isOwn {
+		s.logLinkError(err)
+		return nil
+	}
 	links := []accounts.Link{*link}
 	state := s.linkStatesOf(links)[0]
 	if state.ended && link.ID == "" {
@@ -116,16 +122,25 @@ func (s *Site) linkGrant(text string, now time.Time) *grant.Grant {
 	}
 	g, err := s.openLink(&links[0])
 	if err := cmp.Or(state.err, err); err != nil {
-		s.options.Logger.Error("cannot check share link", "error", err)
+		s.logLinkError(err)
+		return nil
+	}
+	if g != nil && state.latest != 0 && !s.claim(link) { // without a revision, the target was not seen here
 		return nil
 	}
 	return g
 }
 
+func (s *Site) logLinkError(err error) {
+	if err != nil {
+		s.options.Logger.Error("cannot check share link", "error", err)
+	}
+}
+
 // openLink returns the grant of a link that has not ended, or nil if its target is not there.
 func (s *Site) openLink(link *accounts.Link) (*grant.Grant, error) {
 	if link.At != 0 {
-		return &grant.Grant{Name: "link", Root: link.Root, At: link.At, Since: link.At}, nil
+		return &grant.Grant{Name: "link", Root: link.Root, At: link.At}, nil
 	}
 	entity, there, err := s.linkTarget(link)
 	if err != nil || !there {
@@ -135,16 +150,7 @@ func (s *Site) openLink(link *accounts.Link) (*grant.Grant, error) {
 		// Forgetting may erase what tells the node's age. If this fails, the next request tries again.
 		_ = s.options.Accounts.BindLink(link.ID, entity)
 	}
-	made, err := s.links.at(s.db, link.Made)
-	if err != nil {
-		return nil, err
-	}
-	// What a commit did is told against the kept revision before it, which must not be hidden.
-	first, err := s.db.KeptFrom(made)
-	if err != nil {
-		return nil, err
-	}
-	return &grant.Grant{Name: "link", Root: link.Root, Since: first.Revision(), HideRemoved: true}, nil
+	return &grant.Grant{Name: "link", Root: link.Root, PresentOnly: true}, nil
 }
 
 // linkTarget returns the node that a share link to the latest revision was made for, and whether that

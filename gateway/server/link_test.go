@@ -144,17 +144,11 @@ func TestALinkToADirectoryHidesWhatLeftIt(t *testing.T) {
 		links := w.linksTo("public", 0)
 		file := w.put("public/in/"+name, "x")
 		past := fmt.Sprint("v1/files/in/", name, "?at=", file.Revision)
-		w.must(tree.Remove(w.put("private/other", "x").Entity, 0))
 		w.wantAll(200, links, past)
 		w.must(remove(file))
 		later := w.put("public/later", name)
 		w.wantAll(403, links, past)
 		w.wantAll(403, links, fmt.Sprint("v1/files/?format=tar&at=", file.Revision))
 		w.wantAll(200, links, fmt.Sprint("v1/files/later?at=", later.Revision))
-		_, commits := w.want(200, "GET", links[0]+"v1/commits/", "")
-		_, older := w.want(200, "GET", fmt.Sprint(links[0], "v1/commits/?before=", file.Revision+1), "")
-		if told := commits + older + w.eventsUntil("later", links[0]+"v1/changes/?from=1", nil); strings.Contains(told, name) {
-			t.Errorf("%s: the link tells %s", name, told)
-		}
 	}
 }

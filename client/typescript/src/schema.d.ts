@@ -108,7 +108,7 @@ export interface paths {
         };
         /**
          * Follow what commits do beneath a path, as server-sent events.
-         * @description Each event is named commit, its id is the revision and its data a Commit. A client that reconnects with Last-Event-ID misses none. An event named ready, whose id is the latest revision, comes first.
+         * @description Each event is named commit, its id is the revision and its data a Commit. A client that reconnects with Last-Event-ID misses none. An event named ready, whose id is the latest revision, comes first. A link's stream always begins at the present.
          */
         get: operations["changes-follow"];
         put?: never;

@@ -87,8 +87,7 @@ function drawFrame() {
   put($('crumbs'), ...crumbs(place.path, path => ({ href: addressOf(path) })));
   document.title = `${nameOf(place.path) || 'Home'} – Stardust`;
   for (const element of document.querySelectorAll('.write')) element.toggleAttribute('hidden', !editable());
-  $('past').hidden = Boolean(user.bound);
-  $('deleted').hidden = user.link;
+  $('past').hidden = $('deleted').hidden = user.link;
   $('deleted').setAttribute('aria-pressed', String(place.deleted));
   $('browser').classList.toggle('deleted', place.deleted);
   $('browser').classList.toggle('searching', Boolean(place.query));
@@ -191,7 +190,7 @@ async function load(keep = false) {
     clear();
     drawHead();
     note(absent ? `There is no such file or folder${place.at ? ' at this revision' : ''}.` : explain(error));
-    if (absent && !place.at) await explainAbsence(seen).catch(() => {}); // what is said holds
+    if (absent && !place.at && !user.link) await explainAbsence(seen).catch(() => {}); // what is said holds
   } finally {
     clearTimeout(slow);
   }

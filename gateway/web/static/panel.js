@@ -69,7 +69,7 @@ export async function catchUp(by = '') {
   const now = await client.listing(mine.path, { limit: 1 }).then(({ node }) => node, error => (error.http === 404 ? null : mine));
   if (mine !== shown) return;
   if (!now) {
-    const removed = await client.history(mine.path, mine.read, { entity: true }).then(all => all.at(-1).removed, () => false);
+    const removed = !user.link && await client.history(mine.path, mine.read, { entity: true }).then(all => all.at(-1).removed, () => false);
     if (mine === shown && (removed || !$('panel').querySelector('.banner'))) tell(removed ? `It was deleted${by}.` : 'It is not here any more.');
   } else if (now.digest?.['#sha256'] !== mine.digest?.['#sha256']) tell(`It was changed${by}.`, mine.path);
   else {
@@ -113,10 +113,11 @@ export async function details(path) {
   show(title(node.name, facts(node.symlink && 'Symbolic link', isFile ? size(node.size) : count(listing.count, 'item'), when(node.modified))),
     isFile && h('div', { class: 'frame', onclick: event => { if (event.target.matches('.preview > img')) enlarge(file); } },
       preview(file), iconButton('expand', 'Large view', () => enlarge(file), 'bare expand')),
-    tools(path, node), attributes, h('h3', {}, 'Versions'), versions, sharing,
+    tools(path, node), attributes, !user.link && h('h3', {}, 'Versions'), versions, sharing,
     h('dl', { class: 'facts' }, ...figures.flatMap(([key, value]) => [h('dt', {}, key), h('dd', {}, value)])));
   shown = { ...node, path, read: listing.revision };
-  if (path && !user.link) drawAttributes(attributes, path, at);
+  if (user.link) return isFile && drawSharing(sharing, path, [node], { at, whole: false });
+  if (path) drawAttributes(attributes, path, at);
   try {
     const all = (await client.history(path, at)).reverse();
     listVersions(versions, path, all, firstVersions);
@@ -130,7 +131,7 @@ const content = version => version?.digest?.['#sha256'];
 function listVersions(list, path, all, most) {
   put(list, ...all.slice(0, most).map((version, i) => {
     const older = all[i + 1], file = { path: join(version.path), at: version.since, name: version.name, size: version.size };
-    const date = when(version.time) || `Revision ${version.since}`, current = !all[0].until && (user.link || join(all[0].path) === path) ? all[0] : null;
+    const date = when(version.time) || `Revision ${version.since}`, current = !all[0].until && join(all[0].path) === path ? all[0] : null;
     const button = (label, action) => h('button', { onclick: () => attempt(action) }, label);
     const restore = async () => {
       await (file.path === path ? client.restore([path], file.at) : client.copy({ from: file.path, at: file.at, to: path, replace: true }));
@@ -139,8 +140,8 @@ function listVersions(list, path, all, most) {
     };
     return h('li', {},
       h('span', { title: `Revision ${version.since}` }, date,
-        h('small', {}, version === current && !user.bound && h('em', {}, 'Current '), facts(version.author && `by ${version.author}`, size(version.size), content(older) && content(older) === content(version) && 'same content', path && file.path !== path && `as ${version.name === nameOf(path) ? version.path : version.name}`)),
-        older && !user.link && attributeChanges(older, version)),
+        h('small', {}, version === current && h('em', {}, 'Current '), facts(version.author && `by ${version.author}`, size(version.size), content(older) && content(older) === content(version) && 'same content', path && file.path !== path && `as ${version.name === nameOf(path) ? version.path : version.name}`)),
+        older && attributeChanges(older, version)),
       version.kind === 'file' && h('span', { class: 'buttons' },
         user.write && content(version) !== content(current) && button('Restore', restore),
         content(older) && content(older) !== content(version) && kindOf(version.name) === 'text' && button('Diff', () => compare(version.name, older, version)),

@@ -3,7 +3,7 @@ import { Problem, address, client } from './api.js';
 import { facts } from './dom.js';
 import { pageSize } from './list.js';
 import { inMemory, where } from './sources.js';
-import { addressOf, join } from './state.js';
+import { addressOf, join, pagedAt } from './state.js';
 import { labels, labelsToSelect, memberOf, parse } from './values.js';
 
 /** @typedef {import('./list.js').Item} Item */
@@ -82,7 +82,7 @@ export async function search(place, order, part, byAttribute) {
   const { offset, signal } = part;
   const reading = await conditionsOf(place, signal);
   const { attributes: columns, revision } = reading;
-  const query = { where: reading.where, name: reading.name, words: reading.words, looseAccents: true, kind: reading.kind, zone, at: revision };
+  const query = { where: reading.where, name: reading.name, words: reading.words, looseAccents: true, kind: reading.kind, zone, at: pagedAt(revision) };
   const chosen = byAttribute && columns.includes(byAttribute.attribute) ? byAttribute : null;
   const orderBy = `${(chosen ?? order).descending ? '-' : ''}${chosen?.attribute ?? fields[order.sort]}`;
   const matches = new Matches(place, { ...query, orderBy, select: [...columns, ...labelsToSelect()] }, columns);

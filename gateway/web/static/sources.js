@@ -2,7 +2,7 @@
 import { client } from './api.js';
 import { count, facts, size } from './dom.js';
 import { pageSize } from './list.js';
-import { addressOf, join, nameOf, parentOf } from './state.js';
+import { addressOf, join, nameOf, pagedAt, parentOf } from './state.js';
 import { labels, labelsToSelect, memberOf } from './values.js';
 
 /** @typedef {import('./list.js').Item} Item */
@@ -31,7 +31,7 @@ export async function folder({ path, at }, order, { offset, find, signal }) {
   const select = labelsToSelect();
   const first = await client.listing(path, { ...order, at, offset, select, limit: pageSize, find: parentOf(find) === path ? nameOf(find) : '', signal });
   if (first.node.kind === 'file') throw new Error('This is a file, not a folder.');
-  const same = { ...order, at: first.revision }, files = first.count - first.directories;
+  const same = { ...order, at: pagedAt(first.revision) }, files = first.count - first.directories;
   /** @param {number} from @param {number} to */
   const paths = async (from, to) => {
     const all = [], prefix = path && `${path}/`;

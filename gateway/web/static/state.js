@@ -15,6 +15,9 @@ export const place = { path: '', at: 0, query: '', deleted: false, open: '' };
 /** What the server grants. A link to one revision has it as bound; whole is false within a root. */
 export const user = { name: '', write: false, whole: true, bound: 0, link: /\/s\/[^/]+\/$/.test(location.pathname) };
 
+/** Returns the revision at which the further pages of a listing are read. A link shows no earlier one. @param {number} first that of the first page */
+export const pagedAt = first => (user.link ? user.bound : first);
+
 /** Reports whether what is shown can be changed. */
 export const editable = () => user.write && !place.at && !place.deleted;
 
@@ -44,7 +47,7 @@ export function addressed() {
   /** @param {string} name */
   const decode = name => { try { return decodeURIComponent(name); } catch { return name; } }; // a typed % stands for itself
   const at = /^\d{1,15}$/.test(query.get('at') ?? '') ? Number(query.get('at')) : 0;
-  return { path: join(...path.split('/').map(decode)), at: user.bound || at, query: query.get('search') ?? '', deleted: query.has('deleted'), open: join(query.get('open') ?? '') };
+  return { path: join(...path.split('/').map(decode)), at: user.link ? user.bound : at, query: query.get('search') ?? '', deleted: query.has('deleted'), open: join(query.get('open') ?? '') };
 }
 
 /** Makes a place the page's, and has it shown. @param {Place} to */

@@ -169,7 +169,7 @@ async function drawBanner() {
   $('present').textContent = place.deleted ? 'Back to the files' : 'Back to now';
   $('restore-all').hidden = !user.write || !at;
   $('then-text').textContent = at ? `The past: revision ${at}.` : 'Deleted from this folder and the folders in it.';
-  const [last] = at ? await client.commits('', { before: at + 1, limit: 1 }).catch(() => []) : []; // what is said holds
+  const [last] = at && !user.link ? await client.commits('', { before: at + 1, limit: 1 }).catch(() => []) : []; // what is said holds
   if (last && at === place.at) $('then-text').textContent = `The past: ${when(last.time)}, revision ${at}.`;
   const incomplete = at && await isIncomplete(path, at).catch(() => false); // the folder's view says why
   if (at === place.at && path === place.path) $('incomplete').hidden = !incomplete;
