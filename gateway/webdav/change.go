@@ -120,7 +120,7 @@ func (f *fileSystem) refuseChange(w http.ResponseWriter, err error) {
 	switch {
 	case errors.Is(err, errIfHeader):
 		status = http.StatusBadRequest
-	case errors.Is(err, errIfFails), errors.Is(err, errNoSuchLock) && f.method == "LOCK":
+	case errors.Is(err, errIfFails), errors.Is(err, errChangedUnderLock), errors.Is(err, errNoSuchLock) && f.method == "LOCK":
 		status = http.StatusPreconditionFailed
 	case errors.Is(err, errNoSuchLock):
 		status = http.StatusConflict
@@ -184,6 +184,10 @@ func (f *fileSystem) write(w http.ResponseWriter, r *http.Request, name, destina
 		return
 	}
 	defer h.locks.endChange(c)
+	if err := f.requireLockedContent(r, c); err != nil {
+		f.refuseChange(w, err)
+		return
+	}
 	r.Header.Del("If")
 	answer := &statusWriter{ResponseWriter: w, files: f}
 	(&webdav.Handler{

@@ -139,6 +139,13 @@ func (f *fileSystem) lock(w http.ResponseWriter, r *http.Request, name string) {
 		}
 	}
 	if info != nil {
+		locked, err := f.resolve(name)
+		if err != nil {
+			_ = locks.unlock(one.Token, one.User, one.lockScope) // it fails only to save that
+			f.refuse(w, "lock", name, err)
+			return
+		}
+		f.noteContent(name, locked)
 		w.Header().Set("Lock-Token", "<"+one.Token+">")
 	}
 	writeXML(w, status, "prop", "<D:lockdiscovery>"+f.activeLockXML(&one, now)+"</D:lockdiscovery>")

@@ -55,6 +55,8 @@ type lock struct {
 	Ends  time.Time `json:"ends"`
 	// Account is the account of the user's grant. It is nil in files of earlier releases.
 	Account *string `json:"account,omitempty"`
+	// ETag is that of the file as the owner knows it. It is empty for a directory, and in files of earlier releases.
+	ETag string `json:"etag,omitempty"`
 
 	// mover is the client that moved the file, until the token is used again; Ends then
 	// becomes granted. Under RFC 4918 a move ends a lock, so that client may have dropped it.
