@@ -1,31 +1,23 @@
 package api
 
 import (
-	"archive/tar"
-	"archive/zip"
 	"cmp"
-	"context"
 	"encoding/json"
 	"io"
-	"io/fs"
 	"net/http"
 	"net/url"
-	"path"
 	"strings"
-	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/base/attributes"
+	"github.com/stardustdb/stardust/internal/inside"
+	"github.com/stardustdb/stardust/internal/transfer/exporter"
 )
 
 const (
 	typeTar = "application/x-tar"
 	typeZip = "application/zip"
-
-	// groupEntries is the most entries of an archive whose content is fetched from a bucket together.
-	groupEntries = 2048
 )
 
 // serveArchive streams everything beneath a directory as it is at one revision.
@@ -40,17 +32,13 @@ func (h *Handler) serveArchive(w http.ResponseWriter, r *http.Request, directory
 	header.Set("Cache-Control", "no-cache")
 	header.Set("Content-Disposition", contentDisposition("attachment", cmp.Or(directory.Name, "files")+"."+format))
 	sent := &countingWriter{w: w}
-	var archive archiveWriter
+	header.Set("Content-Type", typeZip)
 	if format == "tar" {
 		header.Set("Content-Type", typeTar)
-		archive = &tarWriter{tar.NewWriter(sent)}
-	} else {
-		header.Set("Content-Type", typeZip)
-		archive = &zipWriter{zip.NewWriter(sent)}
 	}
-	err = h.writeArchive(r.Context(), tree, directory, only, archive)
+	members, err := archiveMembers(tree, directory, only)
 	if err == nil {
-		err = archive.Close()
+		err = inside.Of(tree).Download(r.Context(), sent, members, format != "tar")
 	}
 	if err != nil && sent.err == nil {
 		h.abortResponse(w, r, sent.n == 0, err)
@@ -73,39 +61,23 @@ func (s *countingWriter) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// archiveWriter writes an archive in one format, tar or zip.
-type archiveWriter interface {
-	// add begins an entry, and returns where a regular file's content goes.
-	add(e *archiveEntry) (io.Writer, error)
-	Close() error
-}
-
-// archiveEntry is a file, directory or symbolic link in an archive.
-type archiveEntry struct {
-	path     string // a directory's path ends in a slash
-	mode     fs.FileMode
-	modified time.Time
-	size     int64  // only for a regular file
-	target   string // only for a symbolic link
-}
-
-// writeArchive writes everything beneath a directory, or only some paths there.
-func (h *Handler) writeArchive(ctx context.Context, tree stardust.Tree, directory stardust.Record, only []string, archive archiveWriter) error {
+// archiveMembers returns a directory, or only some paths there. They are all looked up before the answer begins,
+// since an error can then only break it off.
+func archiveMembers(tree stardust.Tree, directory stardust.Record, only []string) ([]exporter.Member, error) {
 	if len(only) == 0 {
-		return h.writeTrees(ctx, tree, []int64{directory.Entity}, []string{""}, archive)
+		return []exporter.Member{{Entity: directory.Entity}}, nil
 	}
-	// All paths are looked up first: once the answer has begun, an error can only break it off.
-	names, entities, seen := make([]string, 0, len(only)), make([]int64, 0, len(only)), make(map[int64]bool)
+	members, seen := make([]exporter.Member, 0, len(only)), make(map[int64]bool)
 	for _, name := range only {
 		node, err := lookUp(tree, directory, name)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		if !seen[node.Entity] {
-			names, entities, seen[node.Entity] = append(names, trimSlashes(name)), append(entities, node.Entity), true
+			members, seen[node.Entity] = append(members, exporter.Member{Entity: node.Entity, Path: trimSlashes(name)}), true
 		}
 	}
-	return h.writeTrees(ctx, tree, entities, names, archive)
+	return members, nil
 }
 
 // lookUp returns the node at a path beneath a directory.
@@ -116,106 +88,6 @@ func lookUp(tree stardust.Tree, node stardust.Record, path string) (_ stardust.R
 		}
 	}
 	return node, err
-}
-
-// writeTrees adds nodes and their descendants to an archive, each under a name. For an empty name it adds only the
-// descendants.
-func (h *Handler) writeTrees(ctx context.Context, tree stardust.Tree, entities []int64, names []string, archive archiveWriter) error {
-	var group []stardust.Entry
-	for i, name := range names {
-		for entry, err := range tree.Walk(entities[i]) {
-			if err == nil && len(group) == groupEntries {
-				err = h.writeArchiveGroup(ctx, tree, group, archive)
-				group = group[:0]
-			}
-			if err != nil {
-				return err
-			}
-			entry.Path = path.Join(name, entry.Path)
-			if entry.Path != "" {
-				group = append(group, entry)
-			}
-		}
-	}
-	return h.writeArchiveGroup(ctx, tree, group, archive)
-}
-
-func (h *Handler) writeArchiveGroup(ctx context.Context, tree stardust.Tree, group []stardust.Entry, archive archiveWriter) error {
-	contents := make([]stardust.Digest, len(group))
-	for i, entry := range group {
-		contents[i] = entry.Record.Digest
-	}
-	fetched := 0
-	for i, entry := range group {
-		if i == fetched {
-			fetched += tree.Prefetch(contents[i:])
-		}
-		if err := h.writeArchiveEntry(ctx, tree, entry, archive); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// writeArchiveEntry writes one node with its permissions and time.
-func (h *Handler) writeArchiveEntry(ctx context.Context, tree stardust.Tree, entry stardust.Entry, archive archiveWriter) error {
-	kept, err := tree.FileAttributes(entry.Record.Entity)
-	if err == nil {
-		kept.ModTime, err = h.times.Modified(h.db, &kept, entry.Record.Revision)
-	}
-	if err != nil {
-		return err
-	}
-	e := &archiveEntry{path: entry.Path, mode: 0o644, modified: kept.ModTime, size: entry.Record.Size}
-	if entry.Record.Kind == stardust.KindDirectory {
-		e.path, e.mode = e.path+"/", fs.ModeDir|0o755
-	}
-	if kept.HasMode {
-		e.mode = e.mode.Type() | kept.Mode.Perm()
-	}
-	if e.mode.IsDir() {
-		_, err := archive.add(e)
-		return err
-	}
-	content, err := tree.Waiting().Open(entry.Record.Digest)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = content.Close() }() // this Close cannot fail
-	if kept.Symlink && e.size <= attributes.MaxTarget {
-		target, err := io.ReadAll(content)
-		if err != nil {
-			return err
-		}
-		e.mode, e.size, e.target = fs.ModeSymlink|0o777, 0, string(target)
-	}
-	to, err := archive.add(e)
-	if err == nil {
-		_, err = content.WriteTo(to)
-	}
-	return err
-}
-
-type tarWriter struct{ *tar.Writer }
-
-func (t *tarWriter) add(e *archiveEntry) (io.Writer, error) {
-	header := tar.Header{Name: e.path, Mode: int64(e.mode.Perm()), ModTime: e.modified, Size: e.size, Format: tar.FormatPAX}
-	if e.target != "" {
-		header.Typeflag, header.Linkname = tar.TypeSymlink, e.target
-	}
-	return t.Writer, t.WriteHeader(&header) // package tar recognizes a directory by its trailing slash
-}
-
-type zipWriter struct{ *zip.Writer }
-
-func (z *zipWriter) add(e *archiveEntry) (io.Writer, error) {
-	header := zip.FileHeader{Name: e.path, Modified: e.modified, Method: zip.Store}
-	header.SetMode(e.mode)
-	w, err := z.CreateHeader(&header)
-	if err == nil {
-		_, err = io.WriteString(w, e.target)
-	}
-	return w, err
 }
 
 // ArchiveForm selects what an archive has.

@@ -5,6 +5,7 @@ import (
 	"iter"
 
 	"github.com/stardustdb/stardust/internal/base/attributes"
+	"github.com/stardustdb/stardust/internal/storage/digest"
 	"github.com/stardustdb/stardust/internal/transfer"
 )
 
@@ -69,6 +70,44 @@ func (expect ExpectFunc) withPrefetch(walk iter.Seq2[Node, error], needed func(*
 				return
 			}
 		}
+	}
+}
+
+// PrefetchFunc loads the content of some files into a cache, and returns how many of the first it has covered, at least one.
+// Unlike an [ExpectFunc] it holds no memory afterwards, so it suits an archive whose reader may stall.
+type PrefetchFunc func(contents []digest.Digest) int
+
+// cachedGroupSize is the most nodes that a PrefetchFunc gets together.
+const cachedGroupSize = 2048
+
+// inGroups returns a walk that loads the content of nodes before it yields them. Without a function, it is the walk itself.
+func (prefetch PrefetchFunc) inGroups(walk iter.Seq2[Node, error]) iter.Seq2[Node, error] {
+	if prefetch == nil {
+		return walk
+	}
+	return func(yield func(Node, error) bool) {
+		var group []walkResult
+		var contents []digest.Digest
+		flush := func() bool {
+			loaded := 0
+			for i := range group {
+				if i == loaded {
+					loaded += prefetch(contents[i:])
+				}
+				if !yield(group[i].node, group[i].err) {
+					return false
+				}
+			}
+			group, contents = group[:0], contents[:0]
+			return true
+		}
+		for node, err := range walk {
+			group, contents = append(group, walkResult{node, err}), append(contents, node.Digest)
+			if len(group) == cachedGroupSize && !flush() {
+				return
+			}
+		}
+		flush()
 	}
 }
 

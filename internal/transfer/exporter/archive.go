@@ -2,10 +2,12 @@ package exporter
 
 import (
 	"archive/tar"
+	"archive/zip"
 	"cmp"
 	"context"
 	"io"
 	"io/fs"
+	"iter"
 	"strings"
 
 	"github.com/stardustdb/stardust/internal/base/attributes"
@@ -15,11 +17,32 @@ import (
 	"github.com/stardustdb/stardust/internal/transfer/tarfile"
 )
 
-// WriteTar writes a node, with everything beneath it, as a tar archive in the PAX form.
-// An error ends it: an archive cannot record omissions. expect may be nil.
-func WriteTar(ctx context.Context, from Source, entity int64, to io.Writer, preserve transfer.Preserve, expect ExpectFunc) error {
-	w := &tarWriter{Writer: tar.NewWriter(to), from: from, links: make(map[hardLinkKey]string), modeless: make(modelessDirectories)}
-	for node, err := range expect.withPrefetch(walkFrom(localSource{from}, entity), firstHardLinkFilter(preserve)) {
+// Archive says what [WriteArchive] writes.
+type Archive struct {
+	// Members are the nodes that it has, each with everything beneath it.
+	Members []Member
+	// Zip selects that format instead of tar in the PAX form. A zip file needs the zero Preserve.
+	Zip      bool
+	Preserve transfer.Preserve
+	// Expect and Prefetch bring content from a bucket with few requests. Both may be nil.
+	Expect   ExpectFunc
+	Prefetch PrefetchFunc
+}
+
+// Member is a node of the tree, and its stored path in an archive. With an empty path, a file goes by its
+// name, and a directory's children are at the top.
+type Member struct {
+	Entity int64
+	Path   string
+}
+
+// WriteArchive writes nodes as an archive. An error ends it: an archive cannot record omissions.
+func WriteArchive(ctx context.Context, from Source, to io.Writer, a *Archive) error {
+	w := &archiveWriter{archiveFormat: tar.NewWriter(to), from: from, links: make(map[hardLinkKey]string), modeless: make(modelessDirectories)}
+	if w.isZip = a.Zip; a.Zip {
+		w.archiveFormat = &zipFormat{Writer: zip.NewWriter(to)}
+	}
+	for node, err := range a.Expect.withPrefetch(a.Prefetch.inGroups(walkMembers(from, a.Members)), firstHardLinkFilter(a.Preserve)) {
 		if err == nil {
 			err = ctx.Err()
 		}
@@ -27,7 +50,7 @@ func WriteTar(ctx context.Context, from Source, entity int64, to io.Writer, pres
 			return err
 		}
 
-		preserve.FilterNode(&node.Attributes, node.File)
+		a.Preserve.FilterNode(&node.Attributes, node.File)
 		if err := w.writeNode(&node); err != nil {
 			return err
 		}
@@ -35,16 +58,44 @@ func WriteTar(ctx context.Context, from Source, entity int64, to io.Writer, pres
 	return w.Close()
 }
 
-// tarWriter writes the nodes of a walk to a tar archive.
-type tarWriter struct {
-	*tar.Writer
+// walkMembers yields the nodes of an archive, with their paths there.
+func walkMembers(from Source, members []Member) iter.Seq2[Node, error] {
+	return func(yield func(Node, error) bool) {
+		for _, member := range members {
+			top := localname.Unescape(member.Path)
+			for node, err := range walkFrom(localSource{from}, member.Entity) {
+				switch {
+				case top == "":
+				case node.Entity == member.Entity:
+					node.Path = top
+				default:
+					node.Path = top + "/" + node.Path
+				}
+				if !yield(node, err) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// archiveFormat is a [tar.Writer], or a writer of another format with the same methods.
+type archiveFormat interface {
+	io.WriteCloser
+	WriteHeader(header *tar.Header) error
+}
+
+// archiveWriter writes the nodes of a walk to an archive.
+type archiveWriter struct {
+	archiveFormat
+	isZip bool // then no entry describes the top, or a directory for a second time
 	from  Source
 	links map[hardLinkKey]string // the first names of files that have several
 
 	modeless modelessDirectories
 }
 
-func (w *tarWriter) writeNode(node *Node) error {
+func (w *archiveWriter) writeNode(node *Node) error {
 	defer node.release()
 	if mode, narrowed := w.modeless.restrictMode(node); narrowed {
 		if err := w.writeDirectoryMode(parentPath(node.Path), mode, node); err != nil {
@@ -52,11 +103,11 @@ func (w *tarWriter) writeNode(node *Node) error {
 		}
 	}
 	kept := &node.Attributes
-	if !node.File {
+	if !node.File && !w.isZip {
 		w.modeless.add(node, 0o755)
 	}
 	// The top is left out unless it is private: unpacking would change a directory that exists.
-	if node.Path == "" && transfer.Private(localfs.WithoutACL(kept.FileMode(), kept)) == 0 {
+	if node.Path == "" && (w.isZip || transfer.Private(localfs.WithoutACL(kept.FileMode(), kept)) == 0) {
 		return nil
 	}
 	header, err := w.header(node)
@@ -70,7 +121,7 @@ func (w *tarWriter) writeNode(node *Node) error {
 }
 
 // writeDirectoryMode writes an entry that only gives a directory its mode, with the time of a node's commit.
-func (w *tarWriter) writeDirectoryMode(path string, mode fs.FileMode, at *Node) error {
+func (w *archiveWriter) writeDirectoryMode(path string, mode fs.FileMode, at *Node) error {
 	committed, err := w.from.Committed(at)
 	if err != nil {
 		return err
@@ -80,7 +131,7 @@ func (w *tarWriter) writeDirectoryMode(path string, mode fs.FileMode, at *Node) 
 
 // header describes a node as tar does. Unknown permissions become those that a
 // umask of 022 gives, and an unknown time that of the commit.
-func (w *tarWriter) header(node *Node) (*tar.Header, error) {
+func (w *archiveWriter) header(node *Node) (*tar.Header, error) {
 	kept := &node.Attributes
 	h := &tar.Header{Name: cmp.Or(node.Path, "."), ModTime: kept.MTime, Format: tar.FormatPAX}
 	if h.ModTime.IsZero() {
