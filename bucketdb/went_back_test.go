@@ -150,6 +150,9 @@ func twoPacks(t *testing.T) (objectstore.Store, *stardust.DB) {
 
 func TestALostPackDoesNotKeepOthersFromBeingEvicted(t *testing.T) {
 	store, db := twoPacks(t)
+	if _, err := Pull(t.Context(), db, store, &PullOptions{Keep: KeepRead}); err != nil { // a full replica would refuse to shrink
+		t.Fatal(err)
+	}
 	for path, data := range objects(t, store) {
 		if bytes.Contains(data, noise.Bytes(0, 100)) {
 			if err := store.Delete(t.Context(), path); err != nil {

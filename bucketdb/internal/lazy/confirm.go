@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucketformat"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
@@ -44,4 +45,24 @@ func packMatches(ctx context.Context, b *bucket.Bucket, w *replica.Whereabouts) 
 		}
 	}
 	return false, nil
+}
+
+// VerifyInBucket downloads the bucket's copy of each chunk that the file holds, and compares it with its digest. It
+// returns a damage error if one is missing or wrong. confirmInBucket sees only a pack's size, which is not enough for a
+// full replica: that may be the only source from which a damaged pack can be repaired.
+func VerifyInBucket(ctx context.Context, file *replica.DB, b *bucket.Bucket, head *batchlog.Batch, download DownloadFunc) error {
+	s, err := b.LoadLocations(ctx, head, 0)
+	if err != nil {
+		return err
+	}
+	return eachPage(ctx, file, func(page []replica.Whereabouts) error {
+		var held []bucketformat.Chunk
+		for i := range page {
+			own := &page[i].Chunk
+			if c, found := s.Chunk(own.ID); found && c.Digest == own.Digest && own.IsLocal() {
+				held = append(held, c)
+			}
+		}
+		return download(ctx, bucket.PlanReads(held, s.Packs), func(c *bucketformat.Chunk, _, data []byte) error { return c.Verify(data) })
+	})
 }

@@ -10,6 +10,7 @@
 //
 //   - The file's tables have a location for each chunk that the file lacks. The location may be out of date.
 //   - A chunk is evicted from the file only if the bucket has just confirmed its pack.
+//   - A full replica is told to keep less only after [VerifyInBucket] has read the bucket's copy of its content.
 //   - One request serves all readers of a chunk, except bulk readers.
 //
 // # Steps
@@ -68,6 +69,9 @@ func (k Keep) Setting() string {
 	}
 	return cmp.Or(settingNames()[k], settingNames()[KeepRead])
 }
+
+// IsFull reports whether a file with this setting holds all content, or is meant to get it back.
+func (k Keep) IsFull() bool { return k == KeepAll || k == KeepUnfilled }
 
 // confirmIfEvicting returns confirm if content may be evicted, and otherwise nil.
 func (k Keep) confirmIfEvicting(confirm replica.Confirm) replica.Confirm {
@@ -283,6 +287,18 @@ func toLocatedChunk(w *replica.Whereabouts) bucketformat.Chunk {
 
 // EachPack calls fn with the pack of each chunk of a partial file, perhaps repeatedly.
 func EachPack(ctx context.Context, file *replica.DB, fn func(bucketformat.PackName)) error {
+	return eachPage(ctx, file, func(page []replica.Whereabouts) error {
+		for _, w := range page {
+			if w.Locations != nil {
+				fn(w.Locations.Pack)
+			}
+		}
+		return nil
+	})
+}
+
+// eachPage calls fn with all chunks of a file, chunkPageSize at a time, until fn fails.
+func eachPage(ctx context.Context, file *replica.DB, fn func([]replica.Whereabouts) error) error {
 	for after := int64(0); ; {
 		chunks, err := file.Chunks(ctx, after, math.MaxInt64, chunkPageSize)
 		if err != nil || len(chunks) == 0 {
@@ -294,13 +310,11 @@ func EachPack(ctx context.Context, file *replica.DB, fn func(bucketformat.PackNa
 			after = c.Row
 		}
 		there, err := file.Whereabouts(ctx, page)
+		if err == nil {
+			err = fn(there)
+		}
 		if err != nil {
 			return err
-		}
-		for _, w := range there {
-			if w.Locations != nil {
-				fn(w.Locations.Pack)
-			}
 		}
 	}
 }
