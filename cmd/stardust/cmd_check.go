@@ -336,6 +336,9 @@ func refetchDamagedChunks(ctx context.Context, e *env, file, bucket string) (who
 	if e.Read(ctx, file, nil, check) != nil || report == nil || len(report.DamagedPayloads) == 0 {
 		return false, ctx.Err() // what cannot be read is left to salvage
 	}
+	if err := e.CheckStoredURL(url); err != nil && bucket == "" && e.Upstream == "" {
+		return false, err
+	}
 	if from, err := open.FindRemote(url); err == nil && from.File == "" {
 		if err := from.InStore(ctx, &e.Opener, false, func(store objectstore.Store) error { return open.CheckDatabase(ctx, store) }); err != nil {
 			return false, fmt.Errorf("the bucket may have intact copies, so nothing was changed (stardust salvage works without it): %s", ui.Explain(err))

@@ -74,22 +74,38 @@ more. If that does not succeed within --stop-timeout, the exit code is 1.`,
 }
 
 // chooseRemote returns the remote that the second argument names, or that the database came from, or was pushed to.
-func chooseRemote(ctx context.Context, db *stardust.DB, args []string) (open.Remote, error) {
+func chooseRemote(ctx context.Context, e *env, db *stardust.DB, args []string) (open.Remote, error) {
 	if len(args) < 2 {
-		origin, err := bucketdb.Origin(ctx, db)
-		if err != nil {
-			return open.Remote{}, err
-		}
-		if origin == "" {
-			return solePushTarget(db, args[0])
-		}
-		return open.FindRemote(origin)
+		return storedRemote(ctx, e, db, args[0])
 	}
 	p, err := open.FindRemote(args[1])
 	if err == nil {
 		err = p.CheckOther(args[0])
 	}
 	return p, err
+}
+
+// storedRemote returns the remote that a file came from, or was pushed to. A partial file is held to the rule
+// of its reads. A full replica is not, so that a nightly push does not depend on the user's cache.
+func storedRemote(ctx context.Context, e *env, db *stardust.DB, file string) (remote open.Remote, _ error) {
+	origin, errOrigin := bucketdb.Origin(ctx, db)
+	keep, errKeep := bucketdb.Kept(ctx, db)
+	err := cmp.Or(errOrigin, errKeep)
+	switch {
+	case err != nil:
+	case origin == "":
+		remote, err = solePushTarget(db, file)
+	default:
+		remote, err = open.FindRemote(origin)
+	}
+	if err != nil {
+		return remote, err
+	}
+	if keep != bucketdb.KeepAll {
+		return remote, e.CheckStoredURL(remote.Text)
+	}
+	e.NoteStoredURL(remote.Text)
+	return remote, nil
 }
 
 // maxRecordedName is the length in bytes up to which bucketdb.Pushes returns a name as it was recorded.
@@ -141,7 +157,7 @@ func (p *pushCommand) open(ctx context.Context, args []string, fn func(*stardust
 	p.toOrigin = len(args) < 2
 	p.env.Keys.AllowPlain(args[0])
 	return p.env.ReadBeside(ctx, args[0], func(db *stardust.DB) error {
-		to, err := chooseRemote(ctx, db, args)
+		to, err := chooseRemote(ctx, p.env, db, args)
 		if err != nil {
 			return err
 		}

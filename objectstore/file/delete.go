@@ -78,7 +78,7 @@ func (s *Store) lstatObject(path objectstore.Path) (fs.FileInfo, error) {
 // returns the first one that stays.
 func (s *Store) removeEmptyParents(path objectstore.Path) string {
 	dir := parent(path)
-	for dir != "." {
+	for dir != "." && !s.hidesMore(dir) {
 		// Removing a directory fails when it has entries, which is how we know.
 		if err := removeDirectory(s.root, dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			break
@@ -86,4 +86,15 @@ func (s *Store) removeEmptyParents(path objectstore.Path) string {
 		dir = parent(objectstore.Path(dir))
 	}
 	return dir
+}
+
+// hidesMore reports whether a directory shuts out users whom its parent lets in. Such a directory stays when
+// it is empty, since the next write would make it anew with the usual mode.
+func (s *Store) hidesMore(dir string) bool {
+	own, err := s.root.Lstat(dir)
+	if err != nil || own.Mode().Perm()&0o077 != 0 {
+		return false
+	}
+	above, err := s.root.Stat(parent(objectstore.Path(dir)))
+	return err == nil && above.Mode().Perm()&0o077 != 0
 }

@@ -35,7 +35,7 @@ const maxTempAge = 24 * time.Hour
 // Options are the options of [Open]. Nil means the zero value.
 type Options struct {
 	// MustExist makes Open fail with ErrNotFound when the directory does not
-	// exist; otherwise Open makes it.
+	// exist; otherwise Open makes it, for this user alone.
 	MustExist bool
 	// NoSync leaves out the fsync calls: a write that returned survives a process
 	// crash, but perhaps not a machine crash.
@@ -93,7 +93,8 @@ func Open(dir string, options *Options) (*Store, error) {
 	}
 	s.dir = absolute
 	if !s.options.MustExist {
-		if err := os.MkdirAll(absolute, 0o777); err != nil {
+		// The files get the usual modes, so one chmod of the directory shares them.
+		if err := system.MkdirPrivate(absolute); err != nil {
 			return nil, s.fail(objectstore.OpOpen, "", err)
 		}
 	}

@@ -33,6 +33,9 @@ type Opener struct {
 	Outage *Outage
 	// TakesBuckets lets Read and Write take a bucket's URL in place of a file.
 	TakesBuckets bool
+
+	// storedURL is a URL that the command follows although the user has not named it.
+	storedURL string
 }
 
 // New returns an opener that asks and tells at a terminal, with the passphrase of the

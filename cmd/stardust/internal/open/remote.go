@@ -11,6 +11,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/base/fileurl"
+	"github.com/stardustdb/stardust/internal/base/system"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/file"
 )
@@ -94,15 +95,24 @@ func (p Remote) CheckOther(file string) error {
 	return nil
 }
 
-// InStore calls fn with the store.
+// InStore calls fn with the store. With write, a local directory that is missing is made, for this user alone.
 func (p Remote) InStore(ctx context.Context, o *Opener, write bool, fn func(objectstore.Store) error) error {
-	return o.WithPrefix(ctx, p.Text, write, fn)
+	return o.WithPrefix(ctx, p.Text, write, func(store objectstore.Store) error {
+		// Within an existing store, the database's directory would be made like any other.
+		if dir := LocalDir(p.Text); write && dir != "" && !Exists(dir) {
+			if err := system.MkdirPrivate(dir); err != nil {
+				return err
+			}
+			defer os.Remove(dir) // succeeds only if nothing was stored
+		}
+		return fn(store)
+	})
 }
 
 // Connect opens the store for a caller that keeps it until it calls end, and tries again by itself. Only a
 // patient one waits for an outage as a job does. A local directory must exist: it may be a disk that is not mounted.
 func (p Remote) Connect(ctx context.Context, o *Opener, patient bool) (_ objectstore.Store, end func() error, _ error) {
-	own := Opener{Bandwidth: o.Bandwidth}
+	own := Opener{Bandwidth: o.Bandwidth, KnownDir: o.KnownDir, storedURL: o.storedURL}
 	if patient {
 		own.Outage = o.Outage
 	}

@@ -53,6 +53,7 @@ func (o *Opener) openStore(ctx context.Context, text, storeURL string, exists bo
 }
 
 // openURL opens the store at storeURL, which the caller must close. Failed calls are repeated up to retries times.
+// The URL counts as named by the user, so one from a file must have passed [Opener.CheckStoredURL].
 func (o *Opener) openURL(ctx context.Context, text, storeURL string, files file.Options, retries objectstore.Retries) (objectstore.Store, func() error, error) {
 	store, closer, err := driverRegistry(files, o.Bandwidth, o.Outage.silenceTimeout()).Open(ctx, storeURL, &storeurl.Options{
 		Retry: o.Outage.retryOptions(text, retries),
@@ -60,6 +61,7 @@ func (o *Opener) openURL(ctx context.Context, text, storeURL string, files file.
 	if err != nil {
 		return nil, nil, openingError(text, err)
 	}
+	o.rememberEndpoint(storeURL)
 	return store, closer.Close, nil
 }
 
