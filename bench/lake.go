@@ -20,7 +20,7 @@ import (
 // lakeLatency is how far away the bucket of the table is.
 const lakeLatency = 30 * time.Millisecond
 
-// lakeQueries compares warm queries of a Delta table through a consistent sidecar with direct ones.
+// lakeQueries compares warm queries of a Delta table through a sidecar with direct ones.
 // DuckDB takes part if DUCKDB_HTTPFS names the file of its extension httpfs.
 func lakeQueries(b *bench) error {
 	const python = "bin/_python-data/bin/python"

@@ -216,6 +216,7 @@ func cases() []benchCase {
 		{"mirror-read", mirrorRead},
 		{"mirror-fetch", mirrorFetch},
 		{"mirror-sidecar", sidecarReads},
+		{"mirror-confirm", confirmedReadCost},
 		{"lake", lakeQueries},
 		{"sidecar-cpu", sidecarCPU},
 		{"endpoint", endpoint},

@@ -75,3 +75,28 @@ func TestWarmFindsTheDatabasesOfAPatternAndGoesOnAfterABrokenOne(t *testing.T) {
 		}
 	})
 }
+
+func TestAnSSTThatIsReadThroughCostsNoRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		options := &slatedb.PolicyOptions{WithoutCompactionsPoll: true, PathTags: true}
+		many, err := slatedb.NewMultiPolicy(slatedb.Selection{Roots: []string{"db"}}, options)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, policy := range []mirror.Policy{slatedb.NewPolicy(options), many} {
+			remote, sst := newRemote(), sstPath("db", 1)
+			putSST(t, remote, sst)
+			m, err := mirror.Open(t.Context(), "/mirror", remote, policy, &mirror.Options{VFS: vfs.NewSimulated(), WithoutRemoteScan: true})
+			if err != nil {
+				t.Fatal(err)
+			}
+			for range 3 {
+				if _, _, err := objectstore.ReadAll(t.Context(), m, sst); err != nil {
+					t.Error(err)
+				}
+			}
+			equal(t, "requests for three reads", remote.getsOf(sst), 1)
+			_ = m.Close()
+		}
+	})
+}
