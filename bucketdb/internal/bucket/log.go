@@ -51,15 +51,17 @@ func (w *Writer) End() replica.Position {
 	return w.Last.After
 }
 
-// Next returns a new, empty batch that follows w.Last. It writes nothing.
+// Next returns a new, empty batch that follows w.Last, and repeats its claim. It writes nothing.
 func (w *Writer) Next() *bucketformat.Batch {
 	next := &bucketformat.Batch{Identity: w.Identity, Number: 1}
+	var claim bucketformat.Claim
 	if w.Last != nil {
-		next = w.Last.NextEmpty()
+		next, claim = w.Last.NextEmpty(), w.Last.Claim()
 		next.Identity, next.Previous = w.Identity, w.Last.Sum
 	}
 	next.Writer, next.Time = w.ID, w.now().UTC().Truncate(time.Millisecond)
 	_, _ = io.ReadFull(w.random, next.Nonce[:]) // the random source never fails
+	next.SetClaim(claim)
 	return next
 }
 

@@ -136,9 +136,6 @@ type gcAttempt struct {
 	report   *Report
 	storeNow time.Time // the store's current time; zero until first needed
 	lease    *lease.Job
-	// machineCount is the number of running machines that the last batch other than a lease recorded. The GC's own
-	// batches repeat it.
-	machineCount int
 	// mayStartFromSpare allows the replay to skip the batches up to the spare snapshot. startedFromSpare is true if
 	// it did.
 	mayStartFromSpare, startedFromSpare bool
@@ -180,9 +177,6 @@ func (c *gcAttempt) run(ctx context.Context) error {
 	}
 	c.report.Young, c.report.Spared = c.plan.Young, c.plan.Spared
 	c.lease = lease.NewJob(c.log, c.applyNewBatch)
-	if c.log.Last != nil {
-		c.machineCount = c.log.Last.MachineCount()
-	}
 	// Rule 9: a pack is deleted only after the log has a batch that retires it, or that moves the horizon past it.
 	steps := []func(context.Context) error{c.commitPlan, c.commitHorizon, c.deletePacks, c.writeSpareSnapshot, c.writeTombstones, c.deleteObsoleteObjects, c.deleteTombstones}
 	for _, step := range steps {
@@ -375,7 +369,6 @@ func (c *gcAttempt) horizon() (horizon int64) {
 // append appends batch b to the log. It returns false if another writer took the batch's number.
 func (c *gcAttempt) append(ctx context.Context, b *bucketformat.Batch) (written bool, err error) {
 	b.SetIdle()
-	b.SetMachineCount(c.machineCount)
 	err = c.lease.Commit(ctx, b)
 	if errors.Is(err, bucket.ErrNumberTaken) {
 		return false, nil
@@ -390,9 +383,6 @@ func (c *gcAttempt) applyNewBatch(ctx context.Context, l *batchlog.Batch) error 
 	movesChunks := hasNewBase || l.AbandonsChunks || len(l.Moves)+len(l.RetiredPacks) > 0
 	if movesChunks && l.Writer != c.log.ID {
 		return errConcurrentGC
-	}
-	if l.LeaseTerm() == 0 {
-		c.machineCount = l.MachineCount()
 	}
 	for _, p := range l.Packs {
 		if !p.Name.IsEmbedded() {

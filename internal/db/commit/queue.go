@@ -33,9 +33,9 @@ type Queue struct {
 	// WithDiskReserve, if not nil, runs a write that frees space. If the disk is full, it makes reserved space
 	// available and runs the write again. Set it before the first write.
 	WithDiskReserve func(write func() error) error
-	// CheckFence, if not nil, is called before a group of writes that adds a revision commits. An error fails the
-	// group. Set it before the first write.
-	CheckFence func() error
+	// EnterFence, if not nil, is called before a group of writes, and leave after its commit. If refuse is not nil, a group
+	// that adds a revision or a payload fails with its error.
+	EnterFence func() (refuse func() error, leave func())
 	// OnLongTurn, if not nil, is called when a transaction's turn ends that has lasted several seconds. Set it before
 	// the first write.
 	OnLongTurn func(ownerPID int, lasted time.Duration)
@@ -473,6 +473,12 @@ func awaitFlush(group []*request) error {
 // nothing of the group was written locally. appended reports whether the upstream has the group nevertheless.
 func (q *Queue) write(group []*request) (appended bool, err error) {
 	next := q.nextID
+	var refuse func() error
+	if q.EnterFence != nil {
+		var leave func()
+		refuse, leave = q.EnterFence()
+		defer leave()
+	}
 	err = q.catalog.Write(connectionContext(group), func(tx *catalog.Tx) (err error) {
 		// Upkeep can keep the connection for seconds, so callers may give up until now.
 		group := slices.DeleteFunc(slices.Clone(group), func(r *request) bool { return !r.claim() })
@@ -480,7 +486,7 @@ func (q *Queue) write(group []*request) (appended bool, err error) {
 			return nil
 		}
 		var before catalog.Position
-		if q.HasUpstream() {
+		if q.HasUpstream() || refuse != nil {
 			if before, err = tx.Position(); err != nil {
 				return err
 			}
@@ -524,10 +530,8 @@ func (q *Queue) write(group []*request) (appended bool, err error) {
 			}
 			r.revision, next = t.ID, p.nextID
 		}
-		if next != q.nextID && q.CheckFence != nil {
-			if err := q.CheckFence(); err != nil {
-				return err
-			}
+		if err := checkFence(tx, before, refuse); err != nil {
+			return err
 		}
 		if err := awaitFlush(group); err != nil {
 			return err
@@ -541,6 +545,18 @@ func (q *Queue) write(group []*request) (appended bool, err error) {
 		q.nextID = next
 	}
 	return appended, err
+}
+
+// checkFence calls refuse, unless that is nil, if tx has added a revision or a payload since the position before.
+func checkFence(tx *catalog.Tx, before catalog.Position, refuse func() error) error {
+	if refuse == nil {
+		return nil
+	}
+	after, err := tx.Position()
+	if err == nil && (after.Transaction != before.Transaction || after.Payload != before.Payload) {
+		err = refuse()
+	}
+	return err
 }
 
 // connectionContext returns the context that ends a group's wait for the write connection. A lone write may be waiting
