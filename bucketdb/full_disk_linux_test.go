@@ -20,9 +20,9 @@ func TestALiveFileMakesWayOnASmallDisk(t *testing.T) {
 	disk := t.TempDir()
 	kit.Must(t, syscall.Mount("tmpfs", disk, "tmpfs", 0, "size=48m"))
 	t.Cleanup(func() { _ = syscall.Unmount(disk, syscall.MNT_DETACH) })
-	store := newStore()
+	store := newCreatedStore(t)
 	other, m := newLiveMachine(t, store).hold().worker(), newLiveMachine(t, store)
-	m.path, m.options.Consistent = filepath.Join(disk, "db"), true
+	m.path = filepath.Join(disk, "db")
 	db := m.hold().worker()
 	readMany := func() {
 		for i := range uint64(60) {

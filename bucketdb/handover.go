@@ -135,7 +135,7 @@ func (h *handover) notePush(head *batchlog.Batch) {
 
 // release gives up the claim of a machine that has stopped, and has pushed everything.
 func (h *handover) release(ctx context.Context) {
-	if h.isReplaced.Load() {
+	if !h.hasHeld || h.isReplaced.Load() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTimeout)
@@ -180,7 +180,16 @@ type claimWatch struct {
 // run polls until ctx ends. The pause grows from one second to ten, and a push counts as a poll.
 func (w *claimWatch) run(ctx context.Context) {
 	defer w.draining.Wait()
-	for polls := 0; ; {
+	if !w.hasHeld { // the start has met an outage, so only a push can tell that this is the right bucket
+		select {
+		case <-ctx.Done():
+			return
+		case head := <-w.pushed:
+			w.log.assume(head)
+		}
+		w.reportFailure(ctx, w.look(ctx))
+	}
+	for polls, hasFailed := 0, false; ; {
 		select {
 		case <-ctx.Done():
 			return
@@ -191,9 +200,18 @@ func (w *claimWatch) run(ctx context.Context) {
 		case <-time.After(nextPollDelay(time.Second, polls)):
 			polls++
 		}
-		if err := w.look(ctx); err != nil && ctx.Err() == nil {
-			w.problem(fmt.Errorf("look for other machines: %w", err))
+		err := w.look(ctx)
+		w.reportFailure(ctx, err)
+		if err != nil && !hasFailed { // a short outage must not use up the time for an answer
+			polls = 0
 		}
+		hasFailed = err != nil
+	}
+}
+
+func (w *claimWatch) reportFailure(ctx context.Context, err error) {
+	if err != nil && ctx.Err() == nil {
+		w.problem(fmt.Errorf("look for other machines: %w", err))
 	}
 }
 

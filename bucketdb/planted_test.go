@@ -109,12 +109,22 @@ func bugsOfRescue() []bug {
 	}
 }
 
+func bugsOfHandover() []bug {
+	const ofHandovers, in = "TestSimulationOfHandovers", "handover.go"
+	return []bug{
+		{"a machine hands over before its last push", ofHandovers, in, "switch err := w.push(ctx); {", "switch err := ctx.Err(); {"},
+		{"a new machine starts without the last commits", ofHandovers, "replicate_start.go", "err != nil || !r.isKnownBehind || round == maxRounds", "true || round == maxRounds"},
+		{"a replaced machine takes the database back", ofHandovers, "replicate_start.go", "!h.record.exists || h.hasHeld", "true"},
+		{"a push drops the claim", ofHandovers, writing, "next.SetClaim(claim)", "_ = claim"},
+	}
+}
+
 // TestSimulationsCatchPlantedBugs compiles the package with one bug at a time and expects
 // a simulation to name a seed. That takes STARDUST_LONG=1; without it, the test only checks
 // that each bug can still be planted.
 func TestSimulationsCatchPlantedBugs(t *testing.T) {
 	need.Long(t)
-	for _, b := range slices.Concat(bugs(), bugsOfExpiry(), bugsOfTrimming(), bugsOfReplay(), bugsOfRescue()) {
+	for _, b := range slices.Concat(bugs(), bugsOfExpiry(), bugsOfTrimming(), bugsOfReplay(), bugsOfRescue(), bugsOfHandover()) {
 		t.Run(b.name, func(t *testing.T) {
 			plant.Bug{File: b.file, Right: b.right, Wrong: b.wrong}.Check(t, b.simulation)
 		})

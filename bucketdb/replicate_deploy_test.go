@@ -82,20 +82,19 @@ func (d *deployment) mustLeaveOnlyItsFile() {
 	}
 }
 
-func TestARollingDeploymentStrandsNothing(t *testing.T) {
-	store := newStore()
+func TestCommitsBesideAnotherWriterAreReplayed(t *testing.T) {
+	store := newCreatedStore(t)
 	first := newDeployment(t, store)
 	kit.Must(t, first.run(func(_ context.Context, db *stardust.DB) { put(t, db, "large", noise.Bytes(1, 1<<20)) }))
 	billed := newBill(store)
-	var unaware sync.Mutex // keeps the next machine from noticing the old one's push
-	old, next := first.background(), newDeployment(t, beforeEachCall(billed, func(string, objectstore.Path) error {
+	var unaware sync.Mutex // keeps the machine from noticing the other's push
+	next := newDeployment(t, beforeEachCall(billed, func(string, objectstore.Path) error {
 		unaware.Lock()
 		defer unaware.Unlock()
 		return nil
 	})).background()
 	unaware.Lock()
-	old.do(func() { put(t, old.db, "old", []byte("old")) })
-	kit.Must(t, old.end())
+	pushFromElsewhere(t, store, "old")
 	billed.takeRequests()
 	put(t, next.db, "new", []byte("new"))
 	unaware.Unlock()
@@ -117,11 +116,20 @@ func TestARollingDeploymentStrandsNothing(t *testing.T) {
 }
 
 func TestTheLastCommitsGetInBesideAMachineThatPushesAllTheTime(t *testing.T) {
-	store := newStore()
+	store := newCreatedStore(t)
 	newDeployment(t, store).write("first")
 	busy := newDeployment(t, store).background()
 	var written []string
-	leaving := newDeployment(t, store)
+	var isCutOff atomic.Bool // so that it starts without a handover
+	leaving := newDeployment(t, beforeEachCall(store, func(string, objectstore.Path) error {
+		if isCutOff.Load() {
+			return objectstore.Transient(errCut, 0)
+		}
+		return nil
+	}))
+	kit.Must(t, os.MkdirAll(filepath.Dir(leaving.path), 0o700), errOf(Clone(t.Context(), store, leaving.path, nil)))
+	isCutOff.Store(true)
+	leaving.options.Ready = func(Start) { isCutOff.Store(false) }
 	leaving.options.Follow.Every = time.Hour
 	leaving.options.Replayed = func(*ReplayReport) { // the other comes first, unless it has been asked to wait
 		name := fmt.Sprint("busy", len(written))
@@ -145,7 +153,7 @@ func TestTheLastCommitsGetInBesideAMachineThatPushesAllTheTime(t *testing.T) {
 }
 
 func TestAFileWhoseReplayWasCutShortIsFilledAtTheNextStart(t *testing.T) {
-	store := newStore()
+	store := newCreatedStore(t)
 	d := newDeployment(t, store)
 	large := noise.Bytes(1, 1<<20)
 	kit.Must(t, d.run(func(_ context.Context, db *stardust.DB) { put(t, db, "large", large) }))
@@ -158,7 +166,7 @@ func TestAFileWhoseReplayWasCutShortIsFilledAtTheNextStart(t *testing.T) {
 	})
 	d.options.Replayed = func(*ReplayReport) { gone.Store(true) }
 	m := d.background()
-	newDeployment(t, store).write("theirs")
+	pushFromElsewhere(t, store, "theirs")
 	put(t, m.db, "ours", []byte("ours"))
 	if err := m.end(); !errors.Is(err, ErrNotPushed) {
 		t.Fatal(err)
@@ -174,7 +182,7 @@ func TestAFileWhoseReplayWasCutShortIsFilledAtTheNextStart(t *testing.T) {
 // withOldVersions returns a store whose database has a policy, and versions that expire can take.
 func withOldVersions(t *testing.T) objectstore.Store {
 	t.Helper()
-	store := newStore()
+	store := newCreatedStore(t)
 	kit.Must(t, newDeployment(t, store).run(func(ctx context.Context, db *stardust.DB) {
 		kit.Must(t, db.SetRetention(ctx, &stardust.ForgetOptions{KeepLast: 1}))
 		for i := range 5 {
@@ -202,35 +210,79 @@ func forgetsIn(t *testing.T, store objectstore.Store) int {
 	return len(list)
 }
 
-func TestExpiryAloneMakesNoMachineDiverge(t *testing.T) {
-	for writer := range 2 {
-		store := withOldVersions(t)
-		machines := []*machine{newDeployment(t, store).background(), newDeployment(t, store).background()}
-		if _, err := GC(t.Context(), store, &GCOptions{Merge: true, Grace: -1, bundleSizes: []int64{1}}); err != nil {
-			t.Fatal(err)
-		}
-		machines[0].expire(3)
-		machines[1].expire(2)
-		kit.Must(t, machines[1-writer].end())
-		m := machines[writer]
-		m.do(func() { put(t, m.db, "b", []byte("b")) })
-		kit.Must(t, m.end())
-		machines[1-writer].mustServe("a", "b")
-		if n := forgetsIn(t, store); n != 1 {
-			t.Errorf("the bucket has %d forgets", n)
-		}
+func TestTheExpiryOfAReplacedMachineDoesNotReachItsSuccessor(t *testing.T) {
+	store := withOldVersions(t)
+	old := newDeployment(t, store).background()
+	old.expire(3)
+	next := newDeployment(t, store).background()
+	old.expire(2)
+	kit.Must(t, old.end())
+	next.do(func() { put(t, next.db, "b", []byte("b")) })
+	kit.Must(t, next.end())
+	old.mustServe("a", "b")
+	if n := forgetsIn(t, store); n != 1 {
+		t.Errorf("the bucket has %d forgets", n)
 	}
 }
 
-func TestAMachineThatIsAlonePushesItsExpiry(t *testing.T) {
-	store := withOldVersions(t)
-	m := newDeployment(t, store).background()
-	m.expire(3)
-	newDeployment(t, store).mustServe("a") // which comes and goes
-	m.expire(2)
-	if n := forgetsIn(t, store); n != 2 {
-		t.Errorf("the bucket has %d forgets", n)
+func TestAReplacedMachineWritesNothingAndStopsOnceItIsOutdated(t *testing.T) {
+	store := newCreatedStore(t)
+	old := newDeployment(t, store).background()
+	put(t, old.db, "a", []byte("a"))
+	next := newDeployment(t, store).background()
+	if string(content(t, next.db, "a")) != "a" || string(content(t, old.db, "a")) != "a" {
+		t.Error("a machine lacks the last write")
 	}
+	put(t, next.db, "b", []byte("b"))
+	<-old.stopped
+	_, err := old.db.Tree().Publish(bytes.NewReader(noise.Bytes(1, 3<<20)))
+	mustHaveCode(t, "content without a name", err, CodeNotWritten)
+	if err := old.end(); !errors.Is(err, ErrReplaced) || errors.Is(err, ErrNotPushed) {
+		t.Errorf("it ended with %v", err)
+	}
+	old.mustRefuse(ErrReplaced)
+	next.do(func() { put(t, next.db, "c", []byte("c")) })
+
+	kit.Must(t, os.Remove(old.path+"-service"))
+	old.mustServe("a", "b", "c")
+}
+
+func TestAHandoverWaitsForACommitThatIsUnderWay(t *testing.T) {
+	store := newCreatedStore(t)
+	d := newDeployment(t, store)
+	committing, proceed := make(chan struct{}), make(chan struct{})
+	var isArmed atomic.Bool
+	m := d.background()
+	kit.Must(t, m.db.Close())
+	db, _, err := stardust.OpenTree(d.path, &stardust.Options{Now: func() time.Time { // a commit reads the clock behind the fence
+		if isArmed.Swap(false) {
+			close(committing)
+			<-proceed
+		}
+		return time.Now()
+	}})
+	kit.Must(t, err)
+	defer db.Close()
+	isArmed.Store(true)
+	written := make(chan error, 1)
+	go func() { written <- errOf(db.Tree().Mkdir("slow", nil)) }()
+	<-committing
+	next := newDeployment(t, store)
+	next.options.Waiting = func() { time.AfterFunc(3*time.Second, func() { close(proceed) }) }
+	_, err = next.background().db.Tree().Stat("slow")
+	kit.Must(t, <-written, err)
+}
+
+func TestTwoProcessesOnOneFileAreOneMachine(t *testing.T) {
+	store := newCreatedStore(t)
+	first := newDeployment(t, store).background()
+	second := newDeployment(t, store)
+	second.path = first.path
+	connect := func(context.Context, *stardust.DB, bool) (objectstore.Store, func() error, error) {
+		return store, func() error { return nil }, nil
+	}
+	kit.Must(t, Replicate(t.Context(), first.path, connect, func(context.Context) error { return write(first.db, "a") }, &second.options))
+	first.do(func() { put(t, first.db, "b", []byte("b")) })
 }
 
 func TestAForgetFromElsewhereStopsNoIdleService(t *testing.T) {
@@ -244,7 +296,7 @@ func TestAForgetFromElsewhereStopsNoIdleService(t *testing.T) {
 }
 
 func TestAFileThatNeverHadANodeCountsAsMissing(t *testing.T) {
-	store := newStore()
+	store := newCreatedStore(t)
 	newDeployment(t, store).write("a")
 	openEarly := func(d *deployment) *stardust.DB {
 		kit.Must(t, os.MkdirAll(filepath.Dir(d.path), 0o700))
@@ -281,11 +333,11 @@ func TestAFileThatNeverHadANodeCountsAsMissing(t *testing.T) {
 		d.mustServe("a")
 	})
 	t.Run("beside an empty bucket it keeps its policy", func(t *testing.T) {
-		d := newDeployment(t, newStore())
+		d := newDeployment(t, newCreatedStore(t))
 		kit.Must(t, openEarly(d).Close())
 		d.mustServe()
-		if !hasRetentionPolicy(mustClone(t, d.store)) {
-			t.Error("the policy is gone")
+		if policies, err := mustClone(t, d.store).Retentions(); len(policies) != 1 {
+			t.Errorf("the policy is gone: %v", err)
 		}
 	})
 	t.Run("one that had a directory has diverged", func(t *testing.T) {

@@ -95,7 +95,7 @@ func awaitFile(t *testing.T, db *stardust.DB, name string) {
 }
 
 func TestALiveServiceStartsWithoutContentAndItsHolderFetches(t *testing.T) {
-	store, large := newStore(), noise.Bytes(1, 9<<20)
+	store, large := newCreatedStore(t), noise.Bytes(1, 9<<20)
 	first := newLiveMachine(t, store).hold().worker()
 	put(t, first, "large", large)
 	put(t, first, "other", large[:1<<20])
@@ -116,7 +116,7 @@ func TestALiveServiceStartsWithoutContentAndItsHolderFetches(t *testing.T) {
 }
 
 func TestAWorkerNeverTakesOverALiveFile(t *testing.T) {
-	store := newStore()
+	store := newCreatedStore(t)
 	put(t, newLiveMachine(t, store).hold().worker(), "far", noise.Bytes(1, 1<<20))
 	m := newLiveMachine(t, store).hold()
 	policy := &stardust.ForgetOptions{KeepLast: 100}
@@ -147,7 +147,7 @@ func TestAWorkerNeverTakesOverALiveFile(t *testing.T) {
 func TestAWriteWhoseLiveHolderEndsIsNotSentAgain(t *testing.T) {
 	var armed atomic.Bool
 	reached, proceed := make(chan struct{}), make(chan struct{})
-	store := newStore()
+	store := newCreatedStore(t)
 	m := newLiveMachine(t, beforeEachCall(store, func(op string, _ objectstore.Path) error {
 		if op == "put" && armed.Swap(false) {
 			close(reached)
@@ -170,7 +170,7 @@ func TestAWriteWhoseLiveHolderEndsIsNotSentAgain(t *testing.T) {
 }
 
 func TestALiveServiceStartsInAnOutageAndWritesAfterIt(t *testing.T) {
-	store := newStore()
+	store := newCreatedStore(t)
 	var down atomic.Bool
 	m := newLiveMachine(t, beforeEachCall(store, func(string, objectstore.Path) error {
 		if down.Load() {
@@ -197,7 +197,7 @@ func TestALiveServiceStartsInAnOutageAndWritesAfterIt(t *testing.T) {
 }
 
 func TestALiveServiceWritesNothingToABucketThatWentBack(t *testing.T) {
-	store := newStore()
+	store := newCreatedStore(t)
 	m := newLiveMachine(t, store)
 	var told atomic.Bool
 	m.options.Follow.Problem = func(err error) { told.Store(errors.Is(err, ErrDamaged)) }
@@ -216,7 +216,7 @@ func TestALiveServiceWritesNothingToABucketThatWentBack(t *testing.T) {
 }
 
 func TestAFileChangesBetweenPlainAndLive(t *testing.T) {
-	store := newStore()
+	store := newCreatedStore(t)
 	m := newLiveMachine(t, store)
 	m.options.Live = false
 	m.write("pushed")
@@ -251,7 +251,7 @@ func TestATransactionGetsThroughBesideMachinesThatNeverPause(t *testing.T) {
 }
 
 func countBesideBusyMachines(t *testing.T, transact func(stardust.Tree, func(*stardust.Batch) error) (stardust.BatchResult, error)) {
-	store := delayed(newStore(), func() time.Duration { return 2 * time.Millisecond })
+	store := delayed(newCreatedStore(t), func() time.Duration { return 2 * time.Millisecond })
 	ctx, stop := context.WithCancel(t.Context())
 	var busy sync.WaitGroup
 	var counted atomic.Int64
@@ -302,7 +302,7 @@ func (s *lateTrim) Put(ctx context.Context, path objectstore.Path, body objectst
 }
 
 func TestPolicyEraseAndGCWorkOnSeveralLiveMachines(t *testing.T) {
-	store, secret := &lateTrim{Store: newStore()}, noise.Bytes(1, 200<<10)
+	store, secret := &lateTrim{Store: newCreatedStore(t)}, noise.Bytes(1, 200<<10)
 	var machines []*liveMachine
 	var workers []*stardust.DB
 	for range 2 {
@@ -346,7 +346,7 @@ func TestPolicyEraseAndGCWorkOnSeveralLiveMachines(t *testing.T) {
 }
 
 func TestALiveWorkerRemovesWhatItsFileHasNotSeenYet(t *testing.T) {
-	store := newStore()
+	store := newCreatedStore(t)
 	other := newLiveMachine(t, store).hold().worker()
 	m := newLiveMachine(t, store)
 	m.options.Follow.Every = time.Hour
@@ -366,7 +366,7 @@ func TestALiveWorkerRemovesWhatItsFileHasNotSeenYet(t *testing.T) {
 }
 
 func TestAWorkerThatHasMadeTheFileDoesNotBlockALiveStart(t *testing.T) {
-	store := newStore()
+	store := newCreatedStore(t)
 	for _, name := range []string{"first", "second"} {
 		m := newLiveMachine(t, store)
 		kit.Must(t, os.MkdirAll(filepath.Dir(m.path), 0o700))
@@ -378,7 +378,7 @@ func TestAWorkerThatHasMadeTheFileDoesNotBlockALiveStart(t *testing.T) {
 }
 
 func TestATransactionThatWritesNothingEndsItsLease(t *testing.T) {
-	store := newStore()
+	store := newCreatedStore(t)
 	m := newLiveMachine(t, store)
 	m.options.Follow.Every = time.Hour
 	db := m.hold().worker()
@@ -400,7 +400,7 @@ func TestATransactionThatWritesNothingEndsItsLease(t *testing.T) {
 }
 
 func TestEveryProcessOfAConsistentServiceSeesOtherMachinesWrites(t *testing.T) {
-	store := newStore()
+	store := newCreatedStore(t)
 	other, m := newLiveMachine(t, store).hold().worker(), newLiveMachine(t, store)
 	m.options.Follow.Every = time.Hour
 	readers := []*stardust.DB{m.hold().worker(), m.open(stardust.Options{ReadOnly: true})}
@@ -409,7 +409,6 @@ func TestEveryProcessOfAConsistentServiceSeesOtherMachinesWrites(t *testing.T) {
 		t.Error("a plain read has asked the bucket")
 	}
 	kit.Must(t, m.end())
-	m.options.Consistent = true
 	m.hold()
 	for i, db := range readers {
 		name := fmt.Sprint(i)
@@ -428,7 +427,7 @@ func TestEveryProcessOfAConsistentServiceSeesOtherMachinesWrites(t *testing.T) {
 
 func TestWorkersThatOpenedFirstGetTheRestoredDatabase(t *testing.T) {
 	for _, live := range []bool{true, false} {
-		store := newStore()
+		store := newCreatedStore(t)
 		kit.Must(t, write(newLiveMachine(t, store).hold().worker(), "photo"))
 		m := newLiveMachine(t, store)
 		m.options.Live = live
@@ -449,7 +448,7 @@ func TestWorkersThatOpenedFirstGetTheRestoredDatabase(t *testing.T) {
 
 func TestALiveFileKeepsItsBoundAlsoInAnExclusiveTransaction(t *testing.T) {
 	const keep = 4 << 20
-	m := newLiveMachine(t, newStore())
+	m := newLiveMachine(t, newCreatedStore(t))
 	m.options.Keep = keep
 	db, large := m.hold().worker(), noise.Bytes(1, 5*keep)
 	b := db.Tree().NewBatch(&stardust.BatchOptions{Exclusive: true})
@@ -466,7 +465,7 @@ func TestALiveFileKeepsItsBoundAlsoInAnExclusiveTransaction(t *testing.T) {
 
 func TestAStartAfterAGCReadsSmallContentAtMostOnce(t *testing.T) {
 	const pushes = 60
-	store := newBill(newStore())
+	store := newBill(newCreatedStore(t))
 	db := pushedOneByOne(t, store, pushes, PushOptions{})
 	kit.Must(t, errOf(GC(t.Context(), store, nil)), write(db, "later"))
 	mustPush(t, db, store)
@@ -488,7 +487,7 @@ func TestAStartAfterAGCReadsSmallContentAtMostOnce(t *testing.T) {
 
 func TestAReaderWhoseCacheWasDeletedFollowsAgain(t *testing.T) {
 	need.NotOnWindows(t, need.OpenFilesStay)
-	store, dir := newStore(), filepath.Join(need.FastDir(t), "cache")
+	store, dir := newCreatedStore(t), filepath.Join(need.FastDir(t), "cache")
 	writer := openLive(t, store, nil)
 	kit.Must(t, write(writer.DB, "first"))
 	from := func(context.Context, *stardust.DB) (objectstore.Store, error) { return store, nil }

@@ -18,6 +18,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/internal/base/clock"
+	"github.com/stardustdb/stardust/internal/base/system"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
@@ -33,6 +34,18 @@ type deployment struct {
 	store   objectstore.Store
 	options ReplicateOptions
 	start   *Start // of the last run; nil if that did not start the service
+}
+
+// createIn creates an empty database in a store, as the command create does, and returns the store.
+func createIn(t *testing.T, store objectstore.Store) objectstore.Store {
+	t.Helper()
+	kit.Must(t, errOf(bucket.OpenOrCreate(t.Context(), store)))
+	return store
+}
+
+func newCreatedStore(t *testing.T) objectstore.Store {
+	t.Helper()
+	return createIn(t, newStore())
 }
 
 func newDeployment(t *testing.T, store objectstore.Store) *deployment {
@@ -97,6 +110,14 @@ func (d *deployment) mustHaveNoFile() {
 	}
 }
 
+// pushFromElsewhere stores a file as a writer does that takes no claim.
+func pushFromElsewhere(t *testing.T, store objectstore.Store, name string) {
+	t.Helper()
+	other := mustClone(t, store)
+	put(t, other, name, []byte(name))
+	kit.Must(t, errOf(Push(t.Context(), other, store, nil)))
+}
+
 // failingOn returns a store that fails the calls whose operation and path begin with a text.
 func failingOn(inner objectstore.Store, call string, err error) objectstore.Store {
 	return beforeEachCall(inner, func(op string, path objectstore.Path) error {
@@ -108,15 +129,12 @@ func failingOn(inner objectstore.Store, call string, err error) objectstore.Stor
 }
 
 func TestReplicateBeginsRestoresAndCatchesUp(t *testing.T) {
-	store := newStore()
+	store := newCreatedStore(t)
 	old, next := newDeployment(t, store), newDeployment(t, store)
 	old.options.Follow.Every = time.Hour // so only the last push can send the commit
 	old.write("a")
-	if !old.start.First {
-		t.Errorf("the first start: %+v", old.start)
-	}
 	next.mustServe("a")
-	if next.start.First || next.start.Cloned == nil {
+	if next.start.Cloned == nil {
 		t.Errorf("the restore: %+v", next.start)
 	}
 	next.write("b")
@@ -125,8 +143,13 @@ func TestReplicateBeginsRestoresAndCatchesUp(t *testing.T) {
 		t.Errorf("the file that was behind: %+v", old.start)
 	}
 
-	// A replica moves to an empty bucket, and starts there again.
+	// A replica moves to another bucket only once that has a database.
 	old.store = newStore()
+	old.mustRefuse(ErrNoDatabase)
+	if left := pathsUnder(t, old.store, ""); len(left) > 0 {
+		t.Errorf("the refusal has left %q", left)
+	}
+	createIn(t, old.store)
 	old.write("c")
 	old.write("d")
 	newDeployment(t, old.store).mustServe("a", "b", "c", "d")
@@ -134,7 +157,7 @@ func TestReplicateBeginsRestoresAndCatchesUp(t *testing.T) {
 
 func TestReplicateNeverStartsEmptyByMistake(t *testing.T) {
 	outage := objectstore.Transient(errCut, 0)
-	full := newStore()
+	full := newCreatedStore(t)
 	pushedWith(t, full, -1)
 	for name, test := range map[string]struct {
 		store objectstore.Store
@@ -146,7 +169,7 @@ func TestReplicateNeverStartsEmptyByMistake(t *testing.T) {
 		"an outage":                {full, "", outage},
 		"an outage in the restore": {full, "get packs/", outage},
 		"no right to list":         {newStore(), "list", objectstore.ErrPermissionDenied},
-		"no right to write":        {newStore(), "put", objectstore.ErrPermissionDenied},
+		"no database":              {newStore(), "none", ErrNoDatabase},
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := newDeployment(t, failingOn(test.store, test.call, test.err))
@@ -155,14 +178,14 @@ func TestReplicateNeverStartsEmptyByMistake(t *testing.T) {
 		})
 	}
 	t.Run("an outage, and a file without commits", func(t *testing.T) {
-		d := newDeployment(t, newStore())
+		d := newDeployment(t, newCreatedStore(t))
 		d.mustServe()
 		d.store = failingOn(full, "", outage)
 		d.mustRefuse(errCut)
 	})
 	for _, left := range []string{"log/", "packs/"} {
 		t.Run("only "+left+" is left", func(t *testing.T) {
-			store := newStore()
+			store := newCreatedStore(t)
 			pushedWith(t, store, -1)
 			for meta, err := range store.List(t.Context(), nil) {
 				if err == nil && !strings.HasPrefix(meta.Path.String(), left) && !strings.HasPrefix(meta.Path.String(), bucket.KeyPrefix) {
@@ -180,7 +203,7 @@ func TestReplicateNeverStartsEmptyByMistake(t *testing.T) {
 }
 
 func TestReplicateLeavesADivergedFileAlone(t *testing.T) {
-	store := newStore()
+	store := newCreatedStore(t)
 	ours, theirs := newDeployment(t, store), newDeployment(t, store)
 	ours.write("shared")
 	theirs.write("theirs")
@@ -198,7 +221,7 @@ func TestReplicateLeavesADivergedFileAlone(t *testing.T) {
 }
 
 func TestAFileThatIsKnownToBeBehindDoesNotStart(t *testing.T) {
-	store := newStore()
+	store := newCreatedStore(t)
 	d := newDeployment(t, store)
 	d.write("a")
 	other := mustClone(t, store)
@@ -217,7 +240,7 @@ func TestAFileThatIsKnownToBeBehindDoesNotStart(t *testing.T) {
 }
 
 func TestAFileDoesNotStartWithWrongSettings(t *testing.T) {
-	store := newStore()
+	store := newCreatedStore(t)
 	d := newDeployment(t, store)
 	d.write("a")
 	for call, err := range map[string]error{"": objectstore.ErrUnauthenticated, "get": objectstore.ErrNoBucket, "put": objectstore.ErrPermissionDenied} {
@@ -227,7 +250,7 @@ func TestAFileDoesNotStartWithWrongSettings(t *testing.T) {
 }
 
 func TestAServiceOutlastsAnOutageAndARefusal(t *testing.T) {
-	store := newStore()
+	store := newCreatedStore(t)
 	d := newDeployment(t, store)
 	d.write("a")
 	// The bucket is away for three pushes, refuses three, and then works.
@@ -265,7 +288,7 @@ func TestAServiceOutlastsAnOutageAndARefusal(t *testing.T) {
 }
 
 func TestReplicateDoesNotEndWellWithABucketThatHasLostAPack(t *testing.T) {
-	store := newStore()
+	store := newCreatedStore(t)
 	d := newDeployment(t, store)
 	err := d.run(func(_ context.Context, db *stardust.DB) { put(t, db, "large", noise.Bytes(1, 1<<20)) })
 	if err != nil {
@@ -302,6 +325,10 @@ func TestReplicateFollowsADirectoryThatIsReplaced(t *testing.T) {
 			}
 			return store, store.Close, nil
 		}
+		first, end, err := connect(t.Context(), nil, false)
+		kit.Must(t, err)
+		createIn(t, first)
+		kit.Must(t, end())
 		d := newDeployment(t, nil)
 		pushed := make(chan int64, 100)
 		d.options.Follow.Status = func(s Status) {
@@ -309,7 +336,7 @@ func TestReplicateFollowsADirectoryThatIsReplaced(t *testing.T) {
 				pushed <- s.Pushed
 			}
 		}
-		err := Replicate(t.Context(), d.path, connect, func(context.Context) error {
+		err = Replicate(t.Context(), d.path, connect, func(context.Context) error {
 			db := openDB(t, d.path)
 			put(t, db, "before", []byte("before"))
 			for <-pushed == 0 {
@@ -335,7 +362,7 @@ func TestReplicateFollowsADirectoryThatIsReplaced(t *testing.T) {
 }
 
 func TestAServiceIsStoppedIfItsFileTurnsOutToBeBehind(t *testing.T) {
-	store := newStore()
+	store := newCreatedStore(t)
 	d := newDeployment(t, store)
 	d.write("a")
 	newDeployment(t, store).write("b")
@@ -357,7 +384,7 @@ func TestAServiceIsStoppedIfItsFileTurnsOutToBeBehind(t *testing.T) {
 }
 
 func TestAServiceWritesBesideTheLogOfALostFile(t *testing.T) {
-	d := newDeployment(t, newStore())
+	d := newDeployment(t, newCreatedStore(t))
 	var log []byte
 	err := d.run(func(_ context.Context, db *stardust.DB) {
 		put(t, db, "a", []byte("a"))
@@ -374,7 +401,7 @@ func TestAServiceWritesBesideTheLogOfALostFile(t *testing.T) {
 }
 
 func TestReplicateCollectsGarbageAgainAndAgain(t *testing.T) {
-	d := newDeployment(t, newStore())
+	d := newDeployment(t, newCreatedStore(t))
 	var freed atomic.Int64
 	collected := make(chan struct{}, 1)
 	d.options.GCEvery, d.options.GC = time.Millisecond, &GCOptions{Grace: -1}
@@ -412,7 +439,7 @@ func TestNoGCOfReplicateBeginsDuringItsPush(t *testing.T) {
 	var slow atomic.Bool
 	var collections, during atomic.Int64
 	pushed, collected := make(chan struct{}), make(chan struct{}, 1)
-	d := newDeployment(t, beforeEachCall(newStore(), func(op string, path objectstore.Path) error {
+	d := newDeployment(t, beforeEachCall(newCreatedStore(t), func(op string, path objectstore.Path) error {
 		_, isPack := bucket.ParsePackPath(path)
 		if isPack && op == "put" && slow.Swap(false) {
 			before := collections.Load()
@@ -442,7 +469,7 @@ func TestNoGCOfReplicateBeginsDuringItsPush(t *testing.T) {
 func TestTheWorkersOfAServiceMayAskForFastCommitsAndReadsByChecksum(t *testing.T) {
 	options := stardust.Options{Shared: true, FastCommits: true, ChecksumReads: true}
 	for _, live := range []bool{false, true} {
-		store, files := newStore(), make(map[string][]byte)
+		store, files := newCreatedStore(t), make(map[string][]byte)
 		for machine := range 2 { // the second begins with what the bucket has
 			m := newLiveMachine(t, store)
 			m.options.Live = live
@@ -474,7 +501,7 @@ func TestTheWorkersOfAServiceMayAskForFastCommitsAndReadsByChecksum(t *testing.T
 }
 
 func TestReplicateFailsIfItsReplayLeavesAChangeOut(t *testing.T) {
-	store := newStore()
+	store := newCreatedStore(t)
 	d := newDeployment(t, store)
 	d.write("a")
 	d.options.Follow.Every = time.Hour
@@ -491,7 +518,7 @@ func TestReplicateFailsIfItsReplayLeavesAChangeOut(t *testing.T) {
 
 func TestAnIdleServiceIsCheapAndIsWarnedOfAnotherWriter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store := memory.New(nil)
+		store := createIn(t, memory.New(nil))
 		billed := newBill(store)
 		d := newDeployment(t, billed)
 		d.write("a")
@@ -546,14 +573,14 @@ func (h *hangingWrites) Put(ctx context.Context, path objectstore.Path, body obj
 
 func TestAReplayGivesUpOnABucketThatHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store := &hangingWrites{Store: memory.New(nil)}
+		store := &hangingWrites{Store: createIn(t, memory.New(nil))}
 		d := newDeployment(t, store)
 		d.write("a")
 		d.options.Follow.Every, d.options.Follow.StopTimeout = time.Hour, time.Minute
 		d.options.Replayed = func(*ReplayReport) { store.hangs.Store(true) }
 		err := d.run(func(_ context.Context, db *stardust.DB) {
 			synctest.Wait() // for the first push
-			newDeployment(t, store).write("theirs")
+			pushFromElsewhere(t, store, "theirs")
 			put(t, db, "ours", nil)
 		})
 		if !errors.Is(err, ErrNotPushed) || !errors.Is(err, context.DeadlineExceeded) {
@@ -590,7 +617,7 @@ func TestALiveWriteThatLosesARaceSendsItsPackAgainOnlyAfterAGC(t *testing.T) {
 }
 
 func TestReplicateWarnsOfCommitsThatItBringsBack(t *testing.T) {
-	store, elsewhere := newStore(), newStore()
+	store, elsewhere := newCreatedStore(t), newStore()
 	d := newDeployment(t, store)
 	d.write("good")
 	mustPush(t, mustClone(t, store), elsewhere)
@@ -607,13 +634,45 @@ func TestReplicateWarnsOfCommitsThatItBringsBack(t *testing.T) {
 			kit.Must(t, write(db, "bad"), db.Close())
 		}, false},
 		{"a restored bucket", restore, true},
-		{"an older state at a new URL", func() { d.store = elsewhere }, true},
 	} {
 		told = nil
 		step.do()
 		d.mustServe("good", "bad")
 		if strings.Contains(fmt.Sprint(told), "an older state") != step.warns {
 			t.Errorf("%s: it told %v", step.name, told)
+		}
+	}
+
+	d.store = elsewhere // an older state at a new URL
+	for _, d.options.Live = range []bool{false, !system.Windows} {
+		d.mustRefuse(ErrOtherDatabase)
+	}
+	if _, err := mustClone(t, elsewhere).Tree().Stat("bad"); err == nil {
+		t.Error("the rollback was undone")
+	}
+}
+
+func TestAServiceThatStartsInAnOutageJoinsNoWrongBucketAfterIt(t *testing.T) {
+	for name, want := range map[string]error{"empty": ErrNoDatabase, "older": ErrOtherDatabase} {
+		store, wrong := newCreatedStore(t), newStore()
+		d := newDeployment(t, store)
+		d.write("good")
+		if name == "older" {
+			mustPush(t, mustClone(t, store), wrong)
+		}
+		d.write("bad")
+		before := pathsUnder(t, wrong, "log/")
+		var isBack atomic.Bool
+		d.store = beforeEachCall(wrong, func(string, objectstore.Path) error {
+			if isBack.Load() {
+				return nil
+			}
+			return objectstore.Transient(errCut, 0)
+		})
+		d.options.Follow.StopTimeout = time.Second
+		err := d.run(func(context.Context, *stardust.DB) { isBack.Store(true) })
+		if after := pathsUnder(t, wrong, "log/"); !errors.Is(err, want) || len(after) != len(before) {
+			t.Errorf("%s: the log has grown from %q to %q: %v", name, before, after, err)
 		}
 	}
 }

@@ -231,7 +231,7 @@ func TestSimulationOfProgress(t *testing.T) {
 
 func simulateProgress(c *cluster, h *registerHistory) {
 	anyTrip := func() time.Duration { return s3Trip * time.Duration([]int{1, 1, 2, 5}[c.draw(4)]) }
-	options := LiveOptions{Consistent: true}
+	options := LiveOptions{}
 	busy, doomed := c.start(s3Trip, options), c.start(anyTrip(), options)
 	machines := []server{busy, c.start(anyTrip(), options), c.start(anyTrip(), options)}
 

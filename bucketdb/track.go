@@ -54,12 +54,13 @@ func (o *TrackOptions) normalize() (options TrackOptions) {
 	return options
 }
 
-// Track keeps a read-only replica up to date, like the function [Track]. The replica must be Held or in the cache.
-// A cached replica is locked only during each pull, so other processes can use it too. Do not close the replica
+// Track keeps a read-only replica up to date, like the function [Track]. A replica that is not
+// Held is locked only during each pull, so other processes can use it too. Do not close the replica
 // before Track has returned.
 func (r *Replica) Track(ctx context.Context, from func(context.Context) (objectstore.Store, error), options *TrackOptions) error {
 	t := tracker{db: r.DB, openStore: from, options: options.normalize()}
-	if !r.isCached() {
+	if r.Held {
+		t.options.Sleep = r.wakingSleep(t.options.Sleep)
 		return t.run(ctx, t.pollOnce)
 	}
 	var log *batchlog.Log

@@ -21,7 +21,7 @@ import (
 
 func openConsistent(t *testing.T, bucket objectstore.Store) *stardust.DB {
 	options := &stardust.Options{Plugins: stardust.Plugins{Objects: new(stardust.ObjectsPlugin)}}
-	live, err := bucketdb.Open(t.Context(), bucket, newPath(t), &bucketdb.LiveOptions{Database: options, Consistent: true, Every: time.Hour})
+	live, err := bucketdb.Open(t.Context(), bucket, newPath(t), &bucketdb.LiveOptions{Database: options, Every: time.Hour})
 	ok(t, err)
 	t.Cleanup(func() { _ = live.Close() })
 	return live.DB

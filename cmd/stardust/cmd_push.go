@@ -292,6 +292,9 @@ func (p *pushCommand) follow(ctx context.Context, args []string, pace *followFla
 
 // report prints what a push has sent.
 func (p *pushCommand) report(to open.Remote, s bucketdb.Status) {
+	if s.Report != nil {
+		noticeCreated(p.env, to, s.Report)
+	}
 	switch {
 	case s.Report == nil, s.Err != nil:
 	case p.json:

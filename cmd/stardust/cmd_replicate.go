@@ -31,13 +31,18 @@ func newReplicateCommand(e *env) *cobra.Command {
 		Long: `Make FILE ready, run COMMAND, and push FILE's commits to URL until COMMAND has ended.
 This is meant as the entry point of a container.
 
-A missing FILE is restored from URL, and so is one that has never had a file or
-directory in it. If the bucket is empty too, this is the first start, and FILE begins
-empty. Wrong keys or an outage never give an empty FILE.
+URL must have a database, which stardust create or stardust push makes. A missing FILE is
+restored from it, and so is one that has never had a file or directory in it. Wrong keys,
+a mistyped URL or an outage never give an empty FILE.
 
 If the bucket has newer commits, FILE gets them first. If each has commits that the
-other lacks, FILE is left as it is, and COMMAND does not start. During an outage of
-the bucket, COMMAND starts only if FILE exists and has commits.
+other lacks, FILE is left as it is, and COMMAND does not start. Nor does it if FILE is
+ahead of a bucket with which it has never synced. During an outage of the bucket,
+COMMAND starts only if FILE exists and has commits.
+
+If another machine runs the service, COMMAND starts once that one has stopped its writes
+and pushed them, or has been silent for 30 seconds. Only the first start on a FILE takes
+over in this way. A later one fails while the other machine runs.
 
 Signals are passed on to COMMAND. When it and its workers have ended, the last commits
 are pushed. The exit code is COMMAND's, or 1 if that push did not succeed within
@@ -49,18 +54,18 @@ If a push meets another machine's commits, COMMAND is stopped, and FILE's own co
 replayed after the other's, and pushed. The exit code is 1 if that leaves out a change, or
 gets nowhere for --stop-timeout.
 
-Once another machine's commits were seen, writes fail, and the first one stops COMMAND.
-A COMMAND that only reads goes on, after a warning.
+Once another machine has taken over, or its commits were seen, writes fail, and the first
+one stops COMMAND. So does the first commit of a machine that has taken over.
 
 With --live, each write is in the bucket before it returns, and any number of machines
 may run at once. COMMAND starts without the content, which is fetched when it is read.
 It must open FILE with the option shared. Whoever may write FILE then writes to URL.
-With --consistent, each read asks the bucket first, and fails in an outage.
+Each read asks the bucket first, and fails in an outage, unless you pass --stale-reads.
 
 With --gc-every it also frees the space of what FILE has forgotten, as stardust gc does.`,
 		Example: `  stardust replicate /data/app.stardust s3://backups/app -- gunicorn app:application
   stardust replicate app.stardust s3://backups/app --gc-every 1h --metrics :9101 -- node server.js
-  stardust replicate --live --consistent /data/app.stardust s3://apps/app -- gunicorn app:application`,
+  stardust replicate --live /data/app.stardust s3://apps/app -- gunicorn app:application`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if cmd.ArgsLenAtDash() != 2 || len(args) < 3 {
 				return ui.Usagef("it takes %s", cmd.Use)
@@ -87,25 +92,30 @@ With --gc-every it also frees the space of what FILE has forgotten, as stardust 
 	}
 	r.pace.addFlags(cmd, "")
 	cmd.Flags().BoolVar(&r.live, "live", false, "store each write in the bucket before it returns, so that several machines can run")
-	cmd.Flags().BoolVar(&r.consistent, "consistent", false, "with --live, let each read see every write that any machine has acknowledged")
 	cmd.Flags().Var(&r.keep, "keep", "with --live, how much content FILE caches: a size such as 20GB, or read (all that fits on the disk)")
 	cmd.Flags().DurationVar(&r.gcEvery, "gc-every", 0, "run gc at the start, and then with pauses of this length")
 	ageVar(cmd.Flags(), &r.gcKeep, "gc-keep", 24*time.Hour, "with --gc-every, spare what was forgotten less than this long ago")
 	ageVar(cmd.Flags(), &r.gcTombstones, "gc-keep-tombstones", 0, "with --gc-every, delete tombstones after this long; see gc --help for when that is safe")
-	cmd.Flags().BoolVar(&e.Keys.Encrypt, "encrypt", false, "at a first start, encrypt the database with the passphrase or identity that is given")
+	cmd.Flags().BoolVar(&r.consistent, "consistent", false, "has no effect, since that is the default")
+	cmd.Flags().BoolVar(&e.Keys.Encrypt, "encrypt", false, "refuse a FILE that is not encrypted")
+	for _, name := range []string{"consistent", "encrypt"} {
+		cmd.Flags().Lookup(name).Hidden = true
+	}
 	return cmd
 }
 
 // check refuses arguments and flags that make no sense.
 func (r *replicateCommand) check(cmd *cobra.Command) error {
-	needsLive := r.consistent || r.keep.Keep != 0
+	needsLive := r.consistent || r.env.StaleReads || r.keep.Keep != 0
 	switch {
 	case open.IsBucket(r.file):
 		return ui.Usagef("%s is a bucket; the database file comes first", ui.Quote(open.Redacted(r.file)))
 	case r.to.File != "":
 		return ui.Usagef("%s is no bucket; name a URL, or a directory that exists", ui.Quote(r.to.Text))
 	case needsLive && !r.live:
-		return ui.Usagef("--consistent and --keep require --live")
+		return ui.Usagef("--stale-reads, --consistent and --keep require --live")
+	case r.consistent && r.env.StaleReads:
+		return ui.Usagef("--consistent and --stale-reads exclude each other")
 	case r.keep.Keep == bucketdb.KeepAll:
 		return ui.Usagef("--live fetches content when it is read; --keep takes a size, or read")
 	case r.gcEvery < 0 || r.gcKeep < 0:
@@ -182,7 +192,7 @@ func (r *replicateCommand) run(ctx context.Context, args []string) error {
 func (r *replicateCommand) options(ctx context.Context) (_ *bucketdb.ReplicateOptions, end func(), err error) {
 	e := r.env
 	options := &bucketdb.ReplicateOptions{Live: r.live, Open: e.Options(true), GCEvery: r.gcEvery, Collected: r.logGC, Replayed: r.logReplay}
-	options.Consistent, options.Keep = r.consistent, r.keep.Keep
+	options.StaleReads, options.Keep = e.StaleReads, r.keep.Keep
 	if r.live {
 		options.Open.Logger = e.ServiceLogger() // the holder warns of old workers, long turns and wipes that stay local
 	}
@@ -213,6 +223,10 @@ func (r *replicateCommand) options(ctx context.Context) (_ *bucketdb.ReplicateOp
 
 	var endProgress func()
 	options.Progress, endProgress = r.showRestore(ctx)
+	options.Waiting = func() {
+		endProgress()
+		e.Notice("waiting for the machine that runs on %s; if it is silent for 30 seconds, it counts as dead", r.name())
+	}
 	options.Ready = func(start bucketdb.Start) {
 		endProgress()
 		r.logStart(start)
@@ -277,9 +291,6 @@ func (r *replicateCommand) connect(ctx context.Context, db *stardust.DB, patient
 
 func (r *replicateCommand) unlock(ctx context.Context, store objectstore.Store, db *stardust.DB) (objectstore.Store, error) {
 	e := r.env
-	if err := checkNewBucket(ctx, e, r.to, store, db != nil && db.Encrypted(), "add --encrypt, or leave the key out"); err != nil {
-		return nil, &settingError{err}
-	}
 	var err error
 	if db == nil || !db.Encrypted() { // for an encrypted file, GuardPush uses that file's key
 		store, err = e.UnlockNew(ctx, store, db)
@@ -305,15 +316,13 @@ func (r *replicateCommand) explain(err error) error {
 	if own && !status.HasCode(err, stardust.CodeNotEncrypted) {
 		return ui.About(ui.Quote(r.file), open.Failure(r.file, err))
 	}
-	return open.AboutStore(r.to.Text, err)
+	return open.AboutStore(r.to.Text, open.AdviseOnNoDatabase(err, r.file))
 }
 
 func (r *replicateCommand) name() string { return r.env.Name(open.Redacted(r.to.Text)) }
 
 func (r *replicateCommand) logStart(start bucketdb.Start) {
 	switch {
-	case start.First:
-		r.env.Warn("first start: %s had no database, so %s begins empty", r.name(), ui.Quote(r.file))
 	case start.Cloned != nil:
 		r.env.Notice("restored %s from %s, up to revision %d", ui.Quote(r.file), r.name(), start.Cloned.Revision)
 	case start.Pulled != nil:

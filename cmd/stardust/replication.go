@@ -31,10 +31,11 @@ type replicationOutcome struct {
 	Identity     string `json:"identity,omitempty"`
 	Unpushed     bool   `json:"unpushed,omitempty"`
 	Forgot       bool   `json:"forgot,omitempty"`
+	Created      bool   `json:"created,omitempty"`
 }
 
 func newReplicationOutcome(r *bucketdb.Report) replicationOutcome {
-	return replicationOutcome{r.Revision, r.Transactions, r.Payloads, r.Chunks, r.Bytes, r.Stored, r.Identity, r.Unpushed, r.Forgot}
+	return replicationOutcome{r.Revision, r.Transactions, r.Payloads, r.Chunks, r.Bytes, r.Stored, r.Identity, r.Unpushed, r.Forgot, r.Created}
 }
 
 // runReplication runs a push, pull or clone with a bar, and says what it did.
@@ -42,6 +43,7 @@ func runReplication(e *env, label, did string, other open.Remote, asJSON bool, r
 	b := e.NewBar(label, 0)
 	report, err := run(showProgress(b))
 	b.Done(report.Bytes)
+	noticeCreated(e, other, report)
 	if err != nil {
 		return err
 	}
@@ -53,6 +55,13 @@ func runReplication(e *env, label, did string, other open.Remote, asJSON bool, r
 	}
 	e.Println(replicationSummary(label, did, e.Name(open.Redacted(other.Text)), report))
 	return nil
+}
+
+// noticeCreated says so if a push has created the database, since its URL may be mistyped.
+func noticeCreated(e *env, to open.Remote, report *bucketdb.Report) {
+	if report.Created {
+		e.Notice("created the database %s", e.Name(open.Redacted(to.Text)))
+	}
 }
 
 func showProgress(b *ui.Bar) func(bucketdb.Progress) {
@@ -228,7 +237,7 @@ func adviseOnUnpushed(err error, file string, to open.Remote) error {
 	url := open.Redacted(to.Text)
 	advice := ui.Command("push", file, url)
 	switch {
-	case errors.Is(err, bucketdb.ErrLeftOut):
+	case errors.Is(err, bucketdb.ErrLeftOut), errors.Is(err, bucketdb.ErrOtherDatabase):
 		return ui.Exit(ui.ExitFailed, err)
 	case errors.Is(err, bucketdb.ErrDamaged):
 		advice = ui.Command("check", "--repair", url, file) + " and then " + advice

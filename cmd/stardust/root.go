@@ -83,6 +83,7 @@ Exit codes: 0 done, 1 something failed, 2 invalid usage, 130 interrupted.`,
 	flags.DurationVar(&e.LockTimeout, "lock-timeout", defaultLockTimeout, "wait this long for another process that is writing to the database")
 	flags.BoolVar(&e.AcceptMissingLog, "accept-missing-log", false, "open a database whose log is missing, losing the latest commits")
 	flags.StringVar(&e.Upstream, "upstream", "", "use FILE as a replica of the database at this bucket URL; writes reach the bucket before the command exits")
+	flags.BoolVar(&e.StaleReads, "stale-reads", false, "with a bucket, read without asking it first: faster, and works in an outage, but may miss other machines' latest writes")
 	flags.DurationVar(&e.outageTimeout, outageFlag, open.DefaultOutageTimeout, "wait this long for a bucket that does not answer; without it only jobs wait, such as import, export or push, for 10m")
 	flags.Lookup(outageFlag).DefValue = "0" // the help omits this default
 	e.Keys.AddFlags(flags)

@@ -244,6 +244,7 @@ func addNoCreateFlag(e *env, root *cobra.Command) {
 	for _, cmd := range root.Commands() {
 		if slices.Contains([]string{"import", "put", "mkdir", "untar", "watch", "serve", "mount", "push", "replicate"}, cmd.Name()) {
 			cmd.Flags().BoolVar(&e.NoCreate, "no-create", false, "fail if the database is missing, as on a disk that is not mounted")
+			cmd.Flags().Lookup("no-create").Hidden = cmd.Name() == "replicate" // which never creates one
 		}
 	}
 }

@@ -42,7 +42,7 @@ func (d *directory) Lookup(ctx context.Context, local string, out *fuse.EntryOut
 		return d.view.kernelNode(ctx, d.EmbeddedInode(), f.identity, &m, out), 0
 	}
 	epoch := d.view.beginRead()
-	record, err := d.view.tree.Lookup(d.entity, name)
+	record, err := d.view.lookUpLatest(d.entity, name)
 	if errnoOf(err) == syscall.ENOENT && d.IsRoot() && name == revisionsDirectoryName {
 		p := &revisionsDirectory{shared: d.view.mountState}
 		p.fillAttr(&out.Attr)
@@ -96,6 +96,9 @@ func (d *directory) Statfs(_ context.Context, out *fuse.StatfsOut) syscall.Errno
 
 // OpendirHandle implements fs.NodeOpendirHandler.
 func (d *directory) OpendirHandle(context.Context, uint32) (fs.FileHandle, uint32, syscall.Errno) {
+	if errno := d.view.pullBeforeOpen(syscall.O_RDONLY, d.entity); errno != 0 {
+		return nil, 0, errno
+	}
 	return &listing{view: d.view, directory: d}, 0, 0
 }
 

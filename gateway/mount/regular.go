@@ -61,8 +61,13 @@ func (r *regularFile) open(ctx context.Context, flags uint32, repeated bool) (fs
 	if (!reads || empties) && !r.view.writable {
 		return nil, 0, syscall.EROFS
 	}
-	if !repeated && (r.view.pullBeforeWrite(flags, r.identity.entity.Load()) || (!reads || empties) && r.hasLeftCachedPath()) {
-		return nil, 0, syscall.ESTALE
+	if !repeated {
+		if errno := r.view.pullBeforeOpen(flags, r.identity.entity.Load()); errno != 0 {
+			return nil, 0, errno
+		}
+		if (!reads || empties) && r.hasLeftCachedPath() {
+			return nil, 0, syscall.ESTALE
+		}
 	}
 	f, err := r.view.open(r.identity)
 	if err != nil {

@@ -106,8 +106,12 @@ func (x *exchange) begin() error {
 		x.r = x.r.WithContext(x.options.Context(x.context(), x.identity.AccessKey))
 	}
 	err := x.checkUnsignedOrigin()
-	if err == nil && x.options.CatchUp != nil && latest.IsNeeded(x.r) {
-		return x.options.CatchUp(x.context(), x.bucketName)
+	prepare := x.options.BeforeRead
+	if latest.IsNeeded(x.r) {
+		prepare = x.options.CatchUp
+	}
+	if err == nil && prepare != nil {
+		return prepare(x.context(), x.bucketName)
 	}
 	return err
 }

@@ -36,6 +36,8 @@ const (
 	PinFence
 	// PinBackup is held by a backup, which counts as a reader of every payload. Its number is always zero.
 	PinBackup
+	// PinCatchUp is held by a reader that waits for the writer to fetch a bucket's new commits. Its number is always zero.
+	PinCatchUp
 )
 
 const pinLockBase = lockBase + 5*lockRangeSize

@@ -23,8 +23,10 @@ type Opener struct {
 	Compression stardust.Compression
 	// Upstream is the URL of the bucket that has every commit, or empty.
 	Upstream string
-	Keys     KeySources
-	NoCreate bool // a missing database is an error
+	// StaleReads lets reads go on without asking the bucket for other machines' commits.
+	StaleReads bool
+	Keys       KeySources
+	NoCreate   bool // a missing database is an error
 	// KnownDir has the records of [Opener.Remember]. Empty means that none are kept.
 	KnownDir string
 	// Bandwidth limits each store that is opened.
