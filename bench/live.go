@@ -18,7 +18,7 @@ const (
 	livePeriod            = 7 * time.Second
 )
 
-// liveService measures machines under replicate --live --consistent.
+// liveService measures machines under replicate --live.
 func liveService(b *bench) error {
 	parts := []func(*liveRig) error{
 		func(r *liveRig) error { return r.uploads(1, 4, 25) },

@@ -43,7 +43,7 @@ type liveRig struct {
 	names              atomic.Uint64
 }
 
-// withLiveRig calls fn with an empty bucket.
+// withLiveRig calls fn with a bucket that has an empty database.
 func (b *bench) withLiveRig(fn func(*liveRig) error) (err error) {
 	r := &liveRig{bench: b}
 	r.program, err = b.ourProgram()
@@ -62,6 +62,9 @@ func (b *bench) withLiveRig(fn func(*liveRig) error) (err error) {
 	}
 	defer stop()
 	r.endpoint = endpoint
+	if said, err := r.stardust("create", r.url()).CombinedOutput(); err != nil {
+		return fmt.Errorf("create: %w: %s", err, said)
+	}
 	return errors.Join(fn(r), r.stopFrom(0))
 }
 
@@ -132,7 +135,7 @@ func (r *liveRig) start(flags ...string) (*liveMachine, error) {
 // grow starts machines as the manual does, until there are so many.
 func (r *liveRig) grow(machines int) (err error) {
 	for len(r.machines) < machines && err == nil {
-		_, err = r.start("--live", "--consistent")
+		_, err = r.start("--live")
 	}
 	return err
 }

@@ -750,7 +750,7 @@ stardust_result stardust_jobs_ended(uint64_t number);
 /* Returns 1 while the database writes through another process, and otherwise 0. */
 int stardust_db_is_guest(stardust_db db);
 
-/* Return 1 for a file of replicate --live, or of --live --consistent, and otherwise 0. In the
+/* Return 1 for a file of replicate --live, or of that without --stale-reads, and otherwise 0. In the
  * latter, each read waits for the bucket. To wait without a thread, get a snapshot of "latest"
  * as a job, and read from that. Since version 1007. */
 int stardust_db_is_live(stardust_db db);

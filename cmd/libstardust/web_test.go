@@ -247,9 +247,16 @@ func (s *webService) verify() {
 	s.t.Logf("%d uploads", count)
 }
 
+func (l *library) createBucket(t *testing.T, url string) {
+	cmd := exec.CommandContext(t.Context(), l.installed("bin/stardust"), "create", url)
+	cmd.Env = append(os.Environ(), "XDG_CACHE_HOME="+t.TempDir())
+	kit.Run(t, cmd)
+}
+
 func (l *library) testPythonBehindAnotherMachine(t *testing.T) {
 	program, url, path := l.installed("bin/stardust"), "file://"+t.TempDir(), filepath.Join(t.TempDir(), "db")
-	cmd := exec.CommandContext(t.Context(), program, "replicate", "--live", "--every", "1h", path, url, "--",
+	l.createBucket(t, url)
+	cmd := exec.CommandContext(t.Context(), program, "replicate", "--live", "--stale-reads", "--every", "1h", path, url, "--",
 		need.Program(t, need.PythonData), "-B", "testdata/behind.py", program, url, path)
 	cmd.Env = append(os.Environ(), "PYTHONPATH="+need.Program(t, need.Django)+":../../bindings/python",
 		"STARDUST_LIBRARY="+l.installed("lib/libstardust.so"), "XDG_CACHE_HOME="+t.TempDir())
@@ -258,8 +265,9 @@ func (l *library) testPythonBehindAnotherMachine(t *testing.T) {
 
 func (l *library) testConsistentReads(t *testing.T) {
 	under := func(t *testing.T, packages, interpreter, script string) {
-		path := filepath.Join(t.TempDir(), "db")
-		cmd := exec.CommandContext(t.Context(), l.installed("bin/stardust"), "replicate", "--live", "--consistent", path, "file://"+t.TempDir(), "--", interpreter, script, path)
+		path, url := filepath.Join(t.TempDir(), "db"), "file://"+t.TempDir()
+		l.createBucket(t, url)
+		cmd := exec.CommandContext(t.Context(), l.installed("bin/stardust"), "replicate", "--live", path, url, "--", interpreter, script, path)
 		cmd.Env = append(os.Environ(), "PYTHONPATH="+packages, "PYTHONDONTWRITEBYTECODE=1",
 			"STARDUST_LIBRARY="+l.installed("lib/libstardust.so"), "XDG_CACHE_HOME="+t.TempDir())
 		kit.Run(t, cmd)

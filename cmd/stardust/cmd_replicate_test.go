@@ -39,6 +39,13 @@ func newSite(t *testing.T) *site {
 	return &site{t, t.TempDir(), "file://" + t.TempDir()}
 }
 
+// newService returns a site whose bucket has an empty database.
+func newService(t *testing.T) *site {
+	s := newSite(t)
+	s.do("create", s.url)
+	return s
+}
+
 // newS3Site returns a site whose bucket is on a server of its own.
 func newS3Site(t *testing.T) (*site, *s3test.Server) {
 	server := s3test.Start(t, nil)
@@ -188,8 +195,8 @@ func TestPushFollowIsStoppedWhileItOpensTheBucket(t *testing.T) {
 }
 
 func TestReplicateReturnsTheExitCodeOfItsCommand(t *testing.T) {
-	s := newSite(t)
-	s.mustEnd(s.start("stardust mkdir db a; exit 7"), 7, "first start")
+	s := newService(t)
+	s.mustEnd(s.start("stardust mkdir db a; exit 7"), 7, "restored db from")
 	s.mustEnd(s.start("stardust mkdir db b; kill -KILL $$"), 128+9, "")
 	s.mustRestore("a/\nb/\n")
 	s.mustEnd(start(t, s.dir, "replicate", "db", s.url, "--", "no-such-program"), 127, "no-such-program")
@@ -198,7 +205,7 @@ func TestReplicateReturnsTheExitCodeOfItsCommand(t *testing.T) {
 }
 
 func TestReplicatePassesSignalsOn(t *testing.T) {
-	s := newSite(t)
+	s := newService(t)
 	p := s.start(`for s in INT QUIT USR1 USR2 HUP; do trap "echo got $s >&2" $s; done
 		trap 'stardust mkdir db goodbye; exit 5' TERM` + idle)
 	p.expect(t, "ready")
@@ -217,7 +224,7 @@ func TestReplicatePassesSignalsOn(t *testing.T) {
 
 // The shell in front dies at SIGTERM, and tells its worker nothing.
 func TestReplicateWaitsForWorkersThatOutliveTheCommand(t *testing.T) {
-	s := newSite(t)
+	s := newService(t)
 	p := s.start(`(trap 'stardust mkdir db late; exit' TERM` + idle + `) & wait`)
 	p.expect(t, "ready")
 	s.signal(p, syscall.SIGTERM)
@@ -234,7 +241,7 @@ func TestReplicateWaitsForWorkersThatOutliveTheCommand(t *testing.T) {
 }
 
 func TestReplicateCatchesUpOrReplays(t *testing.T) {
-	s := newSite(t)
+	s := newService(t)
 	other := s.elsewhere()
 	s.mustEnd(s.start("stardust mkdir db a"), 0, "")
 	s.mustEnd(other.start("stardust mkdir db b"), 0, "")
@@ -245,7 +252,7 @@ func TestReplicateCatchesUpOrReplays(t *testing.T) {
 	s.signal(p, syscall.SIGINT)
 	p.expect(t, "reloaded")
 	s.signal(p, syscall.SIGSTOP) // or it might notice the other writer first, and then refuse our commit
-	s.mustEnd(other.start("stardust mkdir db theirs"), 0, "")
+	other.do("mkdir", s.url, "theirs")
 	s.do("mkdir", "db", "ours")
 	s.signal(p, syscall.SIGCONT)
 	s.mustEnd(p, 1, "sh was stopped: ")
@@ -258,26 +265,54 @@ func TestReplicateCatchesUpOrReplays(t *testing.T) {
 }
 
 func TestReplicateNamesTheConflictsOfItsLastCommits(t *testing.T) {
-	s := newSite(t)
+	s := newService(t)
 	s.mustEnd(s.start("echo first | stardust put db - /a; stardust mkdir db gone"), 0, "")
 	p := s.start(`trap 'echo ours | stardust put db - /a; stardust rm -r db gone; exit 5' TERM` + idle)
 	p.expect(t, "ready")
-	s.mustEnd(s.elsewhere().start("echo theirs | stardust put db - /a; stardust mkdir db gone/used"), 0, "")
+	kit.Must(t, os.WriteFile(filepath.Join(s.dir, "a"), []byte("theirs"), 0o600))
+	s.do("put", s.url, "a", "/a")
+	s.do("mkdir", s.url, "gone/used")
 	s.signal(p, syscall.SIGTERM)
 	p.expectAll(t, "conflict: /a: this file's version is /a.conflict-", "conflict: /gone: this file's change was left out", "db.diverged has what was left out")
 	s.mustEnd(p, 1, "db.diverged until you have copied what you need")
 	s.mustEnd(s.elsewhere().start("stardust cat db $(stardust ls db | grep conflict) | grep ours"), 0, "")
 }
 
+func TestANewMachineTakesOverFromARunningOne(t *testing.T) {
+	old, _ := newS3Site(t)
+	old.do("create", old.url)
+	running := old.start("trap 'exit 0' TERM" + idle)
+	running.expect(t, "ready")
+	old.do("mkdir", "db", "unpushed")
+
+	next := old.elsewhere()
+	successor := next.start("stardust stat db unpushed || exit; trap 'exit 0' TERM"+idle, "--every", "10ms")
+	successor.expect(t, "waiting for the machine that runs")
+	successor.expect(t, "ready")
+	old.mustEnd(start(t, old.dir, "mkdir", "db", "lost"), 1, "another machine has taken over")
+	old.mustEnd(running, 1, "sh was stopped: ")
+	old.mustRefuse(1, "delete db-service to take the database back")
+
+	next.do("mkdir", "db", "next")
+	next.signal(successor, syscall.SIGTERM)
+	next.mustEnd(successor, 0, "")
+	old.mustEnd(old.start("stardust stat db next"), 0, "has caught up")
+	old.mustRestore("next/\nunpushed/\n")
+}
+
 // The steps are those of docs/replicate.md.
 func TestAServiceGoesBackToAPointInTime(t *testing.T) {
-	s := newSite(t)
+	s := newService(t)
 	s.mustEnd(s.start("stardust mkdir db good"), 0, "")
 	before := time.Now().Format(time.RFC3339Nano)
 	s.mustEnd(s.start("stardust rm -r db good; stardust mkdir db bad"), 0, "")
 	next := &site{t, s.dir, "file://" + t.TempDir()}
 	s.do("clone", s.url, "past", "--at", before)
-	s.do("push", "past", next.url)
+	s.mustEnd(start(t, s.dir, "push", "past", next.url), 0, "created the database")
+	for _, mode := range [][]string{nil, {"--live"}} {
+		next.mustRefuse(1, "move the file away", mode...)
+	}
+	s.mustEnd(start(t, s.dir, "mkdir", "db", "x", "--upstream", next.url), 1, "move the file away")
 	kit.Must(t, os.Remove(filepath.Join(s.dir, "db")))
 	s.mustEnd(next.start("stardust mkdir db new", "--no-create"), 0, "restored db from")
 	next.mustRestore("good/\nnew/\n")
@@ -285,12 +320,16 @@ func TestAServiceGoesBackToAPointInTime(t *testing.T) {
 
 func TestReplicateTellsAnEmptyBucketFromAMistakeOrAnOutage(t *testing.T) {
 	s, server := newS3Site(t)
-	s.mustRefuse(1, "--no-create", "--no-create")
-	s.mustEnd(s.start("stardust mkdir db a"), 0, "first start")
+	s.mustRefuse(1, "stardust create")
+	s.do("create", s.url)
+	s.mustEnd(s.start("stardust mkdir db a"), 0, "restored db from")
 	empty := s.elsewhere()
 	for _, dir := range []string{s.dir, empty.dir} {
 		mistyped := &site{t, dir, strings.Replace(s.url, "backups", "backup", 1)}
 		mistyped.mustRefuse(1, "NoSuchBucket")
+		mistyped.url = strings.Replace(s.url, "/app", "/pap", 1)
+		mistyped.mustRefuse(1, "stardust create")
+		mistyped.mustRefuse(1, "stardust create", "--live")
 	}
 	unmounted := &site{t, empty.dir, "file://" + t.TempDir() + "/missing"}
 	unmounted.mustRefuse(1, "no such directory")
@@ -305,6 +344,7 @@ func TestReplicateTellsAnEmptyBucketFromAMistakeOrAnOutage(t *testing.T) {
 
 	waiting := empty.start("stardust stat db a")
 	waiting.expect(t, "waiting up to")
+	s.signal(waiting, syscall.SIGSTOP) // or it would take over
 	p := s.start("trap 'exit 0' TERM"+idle, "--metrics", "127.0.0.1:0")
 	line, _ := p.stderr.ReadString('\n')
 	_, url, _ := strings.Cut(strings.TrimSpace(line), "metrics at ")
@@ -324,8 +364,8 @@ func TestReplicateTellsAnEmptyBucketFromAMistakeOrAnOutage(t *testing.T) {
 	}
 	s.signal(p, syscall.SIGTERM)
 	s.mustEnd(p, 0, "")
-	waiting.expect(t, "restored db from")
-	waiting.end(t) // it may have restored before the other's push, and is then stopped
+	s.signal(waiting, syscall.SIGCONT)
+	s.mustEnd(waiting, 0, "restored db from")
 	s.mustRestore("a/\nb/\n")
 }
 
@@ -361,7 +401,7 @@ func metric(t *testing.T, url, name string) string {
 }
 
 func TestReplicateContinuesARestoreThatWasEnded(t *testing.T) {
-	s := newSite(t)
+	s := newService(t)
 	if err := os.WriteFile(filepath.Join(s.dir, "large"), noise.Bytes(1, 1<<20), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -377,7 +417,7 @@ func TestReplicateContinuesARestoreThatWasEnded(t *testing.T) {
 		}
 	}
 	wrong := &site{t, next.dir, "file://" + t.TempDir()}
-	wrong.mustRefuse(1, "unfinished restore")
+	wrong.mustRefuse(1, "no database")
 	s.mustEnd(next.start("stardust cat db large | cmp - "+filepath.Join(s.dir, "large")), 0, "restored db from")
 }
 
@@ -394,7 +434,7 @@ func TestReplicateKeepsAnEncryptedDatabase(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	s.mustRefuse(2, "add --encrypt", "--identity", keys[0])
+	s.do("create", s.url, "--encrypt", "--identity", keys[0])
 	for _, name := range []string{"a", "b"} {
 		s.mustEnd(s.start("stardust mkdir db --identity "+keys[0]+" "+name, "--encrypt", "--identity", keys[0]), 0, "")
 	}
@@ -404,9 +444,9 @@ func TestReplicateKeepsAnEncryptedDatabase(t *testing.T) {
 }
 
 func TestCommandsAreGuestsOfALiveService(t *testing.T) {
-	s := newSite(t)
+	s := newService(t)
 	kit.Must(t, os.WriteFile(filepath.Join(s.dir, "large"), noise.Bytes(1, 1<<20), 0o600))
-	s.mustEnd(s.start("stardust put db large /large", "--live"), 0, "first start")
+	s.mustEnd(s.start("stardust put db large /large", "--live"), 0, "restored db from")
 	next := s.elsewhere()
 	p := next.start("stardust cat db /large | cmp - "+filepath.Join(s.dir, "large")+" && stardust mkdir db /next", "--live")
 	next.mustEnd(p, 0, "restored db from")

@@ -16,7 +16,7 @@ import (
 // Process 1 gets only the signals that it catches, and inherits all orphans.
 func TestReplicateAsProcessOne(t *testing.T) {
 	need.Ask(t, need.Namespaces)
-	s := newSite(t)
+	s := newService(t)
 	// kill -0 finds a process until somebody has reaped it.
 	script := `[ $PPID = 1 ] || exit
 		orphan=$(setsid sleep 0 & echo $!)
@@ -39,7 +39,7 @@ func TestReplicateAsProcessOne(t *testing.T) {
 }
 
 func TestACommandDoesNotGoOnWithoutItsReplication(t *testing.T) {
-	s := newSite(t)
+	s := newService(t)
 	p := s.start(`trap 'echo stopped >&2; exit' TERM` + idle)
 	p.expect(t, "ready")
 	s.signal(p, syscall.SIGKILL)
@@ -48,7 +48,7 @@ func TestACommandDoesNotGoOnWithoutItsReplication(t *testing.T) {
 
 // The command reads the terminal and gets Ctrl-C. Afterwards the script around it reads the terminal again.
 func TestReplicateLendsItsTerminal(t *testing.T) {
-	s := newSite(t)
+	s := newService(t)
 	keyboard, tty := newTerminal(t)
 	args := s.arguments(`read name; trap 'stardust mkdir db $name; exit 5' INT` + idle)
 	cmd := exec.CommandContext(t.Context(), "sh", append([]string{"-c", `stardust "$@"; echo "code $?"; read more; echo "then $more"`, "sh"}, args...)...)
@@ -79,7 +79,7 @@ func TestWhatRootRestoresBelongsToTheOwnerOfItsDirectory(t *testing.T) {
 		t.Skip("it takes root")
 	}
 	const owner = 4321
-	s := newSite(t)
+	s := newService(t)
 	kit.Must(t, os.Chown(s.dir, owner, owner))
 	s.mustEnd(start(t, s.dir, "replicate", "made/db", s.url, "--", "true"), 0, "")
 	for _, name := range []string{"made", "made/db"} {

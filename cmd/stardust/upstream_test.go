@@ -27,6 +27,7 @@ func TestAnS3WriteReachesAnotherReplica(t *testing.T) {
 	t.Setenv(envAccessKey, "access")
 	t.Setenv(envSecretKey, "secret")
 	dir, bucket := t.TempDir(), "file://"+t.TempDir()
+	succeeds(t, dir, "create "+bucket)
 	writer := connectS3(serveSocket(t, filepath.Join(dir, "one"), "--upstream", bucket), "access", "secret")
 	if _, err := writer.CreateBucket(t.Context(), &awss3.CreateBucketInput{Bucket: new("data")}); err != nil {
 		t.Fatal(err)
@@ -47,8 +48,9 @@ func TestAnS3WriteReachesAnotherReplica(t *testing.T) {
 func openLagging(t *testing.T, store objectstore.Store) *bucketdb.DB {
 	t.Helper()
 	db, err := bucketdb.Open(t.Context(), store, filepath.Join(t.TempDir(), "db"), &bucketdb.LiveOptions{
-		Database: &stardust.Options{Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}},
-		Sleep:    func(ctx context.Context, _ time.Duration) error { <-ctx.Done(); return ctx.Err() },
+		Database:   &stardust.Options{Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}},
+		StaleReads: true,
+		Sleep:      func(ctx context.Context, _ time.Duration) error { <-ctx.Done(); return ctx.Err() },
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -3,6 +3,7 @@
 #
 # Set the image and BUCKET_URL below. Then:
 #
+#   stardust create s3://backups/media
 #   kubectl create secret generic media-bucket --from-env-file=bucket.env
 #   kubectl apply -f deployment.yaml
 #

@@ -1,4 +1,4 @@
-"""Runs under replicate --live, which does not poll. Whatever leads to a write must see what another machine wrote."""
+"""Runs under replicate --live --stale-reads, which does not poll. Whatever leads to a write must see what another machine wrote."""
 
 import subprocess
 import sys

@@ -1,4 +1,4 @@
-"""Runs under replicate --live --consistent, and stops that for a while. The reads that wait must hold up nothing else."""
+"""Runs under replicate --live, and stops that for a while. The reads that wait must hold up nothing else."""
 
 import asyncio
 import os
