@@ -481,8 +481,9 @@ func testLostAnswer(t *testing.T, lose func(conn *net.TCPConn, r *http.Request),
 	if err != nil {
 		t.Fatal(err)
 	}
-	m, err := mirror.Open(t.Context(), t.TempDir(), remote, &mirror.KeepAll{WithoutWarming: true}, &mirror.Options{WriteOnce: true, 
-		Backoff: objectstore.Backoff{Init: 1, Max: 1}, WithoutRemoteScan: true,
+	m, err := mirror.Open(t.Context(), t.TempDir(), remote, &mirror.KeepAll{WithoutWarming: true}, &mirror.Options{
+		WriteOnce: true,
+		Backoff:   objectstore.Backoff{Init: 1, Max: 1}, WithoutRemoteScan: true,
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -37,7 +37,7 @@ func TestDownloadedArchivesHaveTheRightNamesAndTimes(t *testing.T) {
 	var names []string
 	for _, file := range zipped.File {
 		names = append(names, file.Name)
-		basic := file.ModTime() //nolint:staticcheck // the field that Windows reads
+		basic := file.ModTime() // the field that Windows reads
 		if file.Mode().IsRegular() && (!file.Modified.Equal(long) || basic.Year() != 1980) {
 			t.Errorf("%q has the times %v and %v", file.Name, file.Modified, basic)
 		}

@@ -34,7 +34,7 @@ func TestAPartialFileGetsCredentialsOnlyForANamedEndpoint(t *testing.T) {
 	p.run("cat own.db /file")
 
 	become()
-	p.run("pull db") // a full replica needs no record, and leaves none
+	p.run("pull db")                                                   // a full replica needs no record, and leaves none
 	p.run("store ls s3://bucket/db?path-style=true&endpoint=" + p.url) // another endpoint
 	requests.Store(0)
 	p.run("ls received.db")

@@ -12,7 +12,6 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/inside"
-	"github.com/stardustdb/stardust/internal/transfer/exporter"
 )
 
 const (
@@ -63,18 +62,18 @@ func (s *countingWriter) Write(p []byte) (int, error) {
 
 // archiveMembers returns a directory, or only some paths there. They are all looked up before the answer begins,
 // since an error can then only break it off.
-func archiveMembers(tree stardust.Tree, directory stardust.Record, only []string) ([]exporter.Member, error) {
+func archiveMembers(tree stardust.Tree, directory stardust.Record, only []string) ([]stardust.Record, error) {
 	if len(only) == 0 {
-		return []exporter.Member{{Entity: directory.Entity}}, nil
+		return []stardust.Record{{Entity: directory.Entity}}, nil
 	}
-	members, seen := make([]exporter.Member, 0, len(only)), make(map[int64]bool)
+	members, seen := make([]stardust.Record, 0, len(only)), make(map[int64]bool)
 	for _, name := range only {
 		node, err := lookUp(tree, directory, name)
 		if err != nil {
 			return nil, err
 		}
 		if !seen[node.Entity] {
-			members, seen[node.Entity] = append(members, exporter.Member{Entity: node.Entity, Path: trimSlashes(name)}), true
+			members, seen[node.Entity] = append(members, stardust.Record{Entity: node.Entity, Name: trimSlashes(name)}), true
 		}
 	}
 	return members, nil
