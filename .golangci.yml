@@ -63,7 +63,7 @@ linters:
         linters: [staticcheck]
         text: age.GenerateX25519Identity is deprecated
       # Programs are where the clock comes in, and measuring needs one.
-      - path: ^(bench|cmd|tools|examples|slatedb/slatetest)/|_test\.go$
+      - path: ^(bench|cmd|tools|examples|internal/testing/slatetest)/|_test\.go$
         linters: [forbidigo]
         text: time.Now
       - path: ^(tools/needs|internal/testing/need)/

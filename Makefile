@@ -116,7 +116,7 @@ unit serial: export STARDUST_LEFT := $(LEFT)
 AT_A_TIME        := $$(($$(getconf _NPROCESSORS_ONLN 2>/dev/null || echo 2) + 2))
 PACKAGES         := ./...
 PROGRAM_PACKAGES := ./bench/... ./cmd/libstardust ./e2e/... ./internal/testing/compat
-MAIN_PACKAGES    := . ./apitest ./apitest/faults ./bucketdb ./cmd/stardust ./gateway/sidecar ./mirror ./mirror/simtest ./slatedb
+MAIN_PACKAGES    := . ./apitest ./apitest/faults ./bucketdb ./cmd/stardust ./gateway/sidecar ./mirror ./mirror/internal/simtest ./slatedb
 unit: PACKAGES := $(MAIN_PACKAGES)
 unit:
 	STARDUST_WITHOUT=programs GOGC=400 $(TEST) -p $(AT_A_TIME) -short $(SKIP_NO_RACE) $$($(GO) list -e $(PACKAGES) | grep -vxF "$$($(GO) list -e $(PROGRAM_PACKAGES))")
@@ -131,7 +131,7 @@ slow:
 
 # The race detector watches the packages that tools/concurrent.sh finds. It leaves out the tests that say so,
 # and these packages: one goroutine's arithmetic, programs in other languages, and simulations.
-SERIAL_PACKAGES := ./cmd/libstardust ./e2e/... ./examples/... ./internal/storage/chunk ./internal/testing/... ./internal/base/dust ./mirror/simtest ./tools/...
+SERIAL_PACKAGES := ./cmd/libstardust ./e2e/... ./examples/... ./internal/storage/chunk ./internal/testing/... ./internal/base/dust ./mirror/internal/simtest ./tools/...
 
 # The race detector leaves SQLite, zstd, Argon2 and the search for cut points alone: they
 # compute on memory of their own, and watching them took three quarters of the time.

@@ -14,7 +14,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/gateway/mount"
+	"github.com/stardustdb/stardust/internal/gateway/mount"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/gateway/mount"
+	"github.com/stardustdb/stardust/internal/gateway/mount"
 )
 
 // mounter is a program that mounts what it stored.

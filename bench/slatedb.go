@@ -10,9 +10,9 @@ import (
 
 	gateway "github.com/stardustdb/stardust/gateway/s3"
 	"github.com/stardustdb/stardust/gateway/sidecar"
+	"github.com/stardustdb/stardust/internal/store/throttle"
 	"github.com/stardustdb/stardust/objectstore"
 	memstore "github.com/stardustdb/stardust/objectstore/memory"
-	"github.com/stardustdb/stardust/objectstore/throttle"
 	"github.com/stardustdb/stardust/slatedb"
 )
 

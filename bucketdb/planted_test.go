@@ -86,7 +86,7 @@ func bugsOfTrimming() []bug {
 }
 
 func bugsOfReplay() []bug {
-	const in = "../history/replay/"
+	const in = "../internal/history/replay/"
 	return []bug{
 		{"a forget takes the base of a replay", ofHosts, "relation.go", "mark.Revision = l.After.Transaction", "mark.Revision = 0"},
 		{"a replay brings back what was purged", ofHosts, in + "purge.go", "c.leftOut = ReasonPurged", `c.leftOut = ""`},

@@ -13,8 +13,8 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/gateway/accounts"
-	"github.com/stardustdb/stardust/gateway/server"
+	"github.com/stardustdb/stardust/internal/gateway/accounts"
+	"github.com/stardustdb/stardust/internal/gateway/server"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -105,7 +105,7 @@ func TestTheTypeScriptClientWorks(t *testing.T) {
 	run(t, node, "--no-opt", tool("tsc"), "-p", "tsconfig.test.json", "--outDir", out) // too short a run for optimizing to pay
 	const header = "// Code generated from client/typescript/src/index.ts. DO NOT EDIT.\n"
 	compiled := append([]byte(header), readFile(t, filepath.Join(out, "src", "index.js"))...)
-	checkCurrent(t, filepath.Join("..", "gateway", "web", "static", "vendor", "stardust.js"), compiled)
+	checkCurrent(t, filepath.Join("..", "internal", "gateway", "web", "static", "vendor", "stardust.js"), compiled)
 	if err := os.WriteFile(filepath.Join(out, "package.json"), []byte(`{"type":"module"}`), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -6,9 +6,9 @@ import (
 	"errors"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/store/retry"
 	"github.com/stardustdb/stardust/mirror/internal/source"
 	"github.com/stardustdb/stardust/objectstore"
-	"github.com/stardustdb/stardust/objectstore/retry"
 )
 
 // A read on the route ReadThrough is confirmed by a HEAD in the remote, and only its bytes come from the copy. Each

@@ -8,9 +8,9 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stardustdb/stardust/internal/testing/storetest"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"
-	"github.com/stardustdb/stardust/objectstore/storetest"
 )
 
 func TestReadAllRefusesShortBodies(t *testing.T) {

@@ -10,14 +10,14 @@ import (
 	"github.com/google/uuid"
 	"github.com/oklog/ulid/v2"
 
-	"github.com/stardustdb/stardust/slatedb/internal/fb"
-	"github.com/stardustdb/stardust/slatedb/internal/fbverify"
+	"github.com/stardustdb/stardust/internal/slatedb/fb"
+	"github.com/stardustdb/stardust/internal/slatedb/fbverify"
 )
 
-// The accessors in internal/fb are generated from the files in schema:
+// The accessors in internal/slatedb/fb are generated from the files in schema:
 // "make generate".
 //
-//go:generate sh -c "cd schema && flatc --go -o ../internal common.fbs sst.fbs manifest.fbs compactions.fbs"
+//go:generate sh -c "cd schema && flatc --go -o ../../internal/slatedb common.fbs sst.fbs manifest.fbs compactions.fbs"
 
 // ErrUnsupportedVersion says that the object has a format version that this
 // package does not know, or is not SlateDB's at all.

@@ -6,7 +6,7 @@ import (
 
 	flatbuffers "github.com/google/flatbuffers/go"
 
-	"github.com/stardustdb/stardust/slatedb/internal/fb"
+	"github.com/stardustdb/stardust/internal/slatedb/fb"
 )
 
 // DecodeCompactions decodes the bytes of a .compactions object: a big-endian

@@ -7,7 +7,7 @@ import (
 
 	"github.com/oklog/ulid/v2"
 
-	"github.com/stardustdb/stardust/slatedb/internal/fb"
+	"github.com/stardustdb/stardust/internal/slatedb/fb"
 )
 
 // DecodeManifest decodes the bytes of a .manifest object: a big-endian format

@@ -3,7 +3,7 @@ package slatedb
 import (
 	flatbuffers "github.com/google/flatbuffers/go"
 
-	"github.com/stardustdb/stardust/slatedb/internal/fb"
+	"github.com/stardustdb/stardust/internal/slatedb/fb"
 )
 
 // originalSSTFormat is the format of an SST whose metadata does not say one.

@@ -15,6 +15,6 @@
 //
 // Objects are decoded by [DecodeManifest] and [DecodeCompactions], which accept
 // hostile bytes, from a schema of the fields that this package uses. The code
-// in internal/fb is generated from it ("make generate"). A newer SlateDB's
+// in internal/slatedb/fb is generated from it ("make generate"). A newer SlateDB's
 // additional fields are ignored.
 package slatedb

@@ -11,10 +11,10 @@ import (
 
 	flatbuffers "github.com/google/flatbuffers/go"
 
+	"github.com/stardustdb/stardust/internal/slatedb/fb"
+	"github.com/stardustdb/stardust/internal/slatedb/fbverify"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
-	"github.com/stardustdb/stardust/slatedb/internal/fb"
-	"github.com/stardustdb/stardust/slatedb/internal/fbverify"
 )
 
 // An SST of format 1 or 2 is a row of sections, each of which ends with the CRC-32 of its other bytes:

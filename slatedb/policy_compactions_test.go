@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/internal/testing/logtest"
+	"github.com/stardustdb/stardust/internal/testing/slatetest"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/slatedb"
-	"github.com/stardustdb/stardust/slatedb/slatetest"
 )
 
 // job returns a compaction with one subcompaction for each list of outputs.

@@ -7,9 +7,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/testing/slatetest"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/slatedb"
-	"github.com/stardustdb/stardust/slatedb/slatetest"
 )
 
 func TestAPolicyFollowsADatabaseThatIsMadeLaterAndWrittenElsewhere(t *testing.T) {

@@ -3,7 +3,7 @@ package slatedb
 import (
 	"slices"
 
-	"github.com/stardustdb/stardust/slatedb/internal/fbverify"
+	"github.com/stardustdb/stardust/internal/slatedb/fbverify"
 )
 
 // schema describes the tables of schema/*.fbs to the verifier; a test compares

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stardustdb/stardust/internal/slatedb/fbverify"
 	"github.com/stardustdb/stardust/internal/testing/need"
-	"github.com/stardustdb/stardust/slatedb/internal/fbverify"
 )
 
 var schemaFiles = []string{"common.fbs", "sst.fbs", "manifest.fbs", "compactions.fbs"}
@@ -145,9 +145,9 @@ func TestGeneratedCodeIsCurrent(t *testing.T) {
 	if out, err := exec.Command(flatc, args...).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	want, got := readDir(t, filepath.Join(dir, "fb")), readDir(t, filepath.Join("internal", "fb"))
+	want, got := readDir(t, filepath.Join(dir, "fb")), readDir(t, filepath.Join("..", "internal", "slatedb", "fb"))
 	if !slices.Equal(want, got) {
-		t.Error("internal/fb is not what the schema generates: run make generate")
+		t.Error("internal/slatedb/fb is not what the schema generates: run make generate")
 	}
 }
 

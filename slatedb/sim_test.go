@@ -14,12 +14,12 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/internal/testing/slatetest"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"
 	"github.com/stardustdb/stardust/slatedb"
-	"github.com/stardustdb/stardust/slatedb/slatetest"
 )
 
 // The simulation runs processes of one SlateDB on several machines, each with a

@@ -10,7 +10,7 @@ marked=$(${GO:-go} run ./tools/marked Also32Bit)
 export GOARCH=386 CGO_ENABLED=0
 # Few tests run here, so only the standard library is worth inlining.
 export GOFLAGS="${GOFLAGS:-} -buildmode=default -tags= '-gcflags=all=-dwarf=false -l' -gcflags=std=-dwarf=false"
-packages="./internal/base/dust ./internal/storage/heap ./internal/storage/catalog ./objectstore ./objectstore/memory ./slatedb/internal/fb ./slatedb/internal/fbverify"
+packages="./internal/base/dust ./internal/storage/heap ./internal/storage/catalog ./objectstore ./objectstore/memory ./internal/slatedb/fb ./internal/slatedb/fbverify"
 
 # shellcheck disable=SC2046 # a list of words
 ${GO:-go} build $(${GO:-go} list -f '{{.ImportPath}} {{join .Deps " "}}' . ./bucketdb ./internal/... ./mirror/... ./objectstore/... ./slatedb/... |

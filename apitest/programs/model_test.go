@@ -15,7 +15,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/history"
-	"github.com/stardustdb/stardust/history/replay"
+	"github.com/stardustdb/stardust/internal/history/replay"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/objectstore/memory"
 )

@@ -19,8 +19,8 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/gateway/api"
 	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/internal/gateway/api"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/gateway/sidecar"
-	"github.com/stardustdb/stardust/gateway/storemount"
+	"github.com/stardustdb/stardust/internal/gateway/storemount"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/slatedb"
 )

@@ -17,9 +17,9 @@ import (
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/s3test"
+	"github.com/stardustdb/stardust/internal/testing/slatetest"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/slatedb"
-	"github.com/stardustdb/stardust/slatedb/slatetest"
 )
 
 // A bucket on a real S3 server is mounted through its mirror. Repeated reads use the

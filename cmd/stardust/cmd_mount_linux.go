@@ -13,7 +13,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
-	"github.com/stardustdb/stardust/gateway/mount"
+	"github.com/stardustdb/stardust/internal/gateway/mount"
 	"github.com/stardustdb/stardust/internal/storage/container"
 )
 

@@ -11,9 +11,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
-	"github.com/stardustdb/stardust/gateway/accounts"
-	"github.com/stardustdb/stardust/gateway/api"
 	"github.com/stardustdb/stardust/internal/base/localname"
+	"github.com/stardustdb/stardust/internal/gateway/accounts"
+	"github.com/stardustdb/stardust/internal/gateway/api"
 )
 
 func newShareCommand(e *env) *cobra.Command {

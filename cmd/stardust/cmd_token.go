@@ -3,8 +3,8 @@ package main
 import (
 	"github.com/spf13/cobra"
 
-	"github.com/stardustdb/stardust/gateway/accounts"
 	"github.com/stardustdb/stardust/internal/base/localname"
+	"github.com/stardustdb/stardust/internal/gateway/accounts"
 )
 
 func newTokenCommand(e *env) *cobra.Command {

@@ -4,7 +4,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/stardustdb/stardust/gateway/mount"
+	"github.com/stardustdb/stardust/internal/gateway/mount"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 

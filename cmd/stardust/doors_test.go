@@ -33,8 +33,8 @@ import (
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/gateway/accounts"
-	"github.com/stardustdb/stardust/gateway/server"
+	"github.com/stardustdb/stardust/internal/gateway/accounts"
+	"github.com/stardustdb/stardust/internal/gateway/server"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/logtest"
 	"github.com/stardustdb/stardust/internal/testing/need"
@@ -103,7 +103,7 @@ func TestTheDoorsCatchPlantedBugs(t *testing.T) {
 			File: root + "internal/storage/container/pins.go", Right: "_ = c.locks.Set(at, false)", Wrong: "",
 		},
 		"a link keeps nothing": {
-			File: root + "gateway/server/link.go", Right: "link.At != 0 && !state.gone", Wrong: "false && !state.gone",
+			File: root + "internal/gateway/server/link.go", Right: "link.At != 0 && !state.gone", Wrong: "false && !state.gone",
 		},
 		"the state shared with a replica goes": {
 			File: root + "internal/db/engine/pins.go", Right: "if !detached.includes(b) {", Wrong: "if false {",

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/stardustdb/stardust/history/replay"
+	"github.com/stardustdb/stardust/internal/history/replay"
 )
 
 const maybeExcludedFormat = "conflict: %s: the newest backup lacks it, but may have excluded it; it stays until an import with --delete removes it"

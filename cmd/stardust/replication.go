@@ -14,10 +14,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust/bucketdb"
-	"github.com/stardustdb/stardust/bucketdb/bucketmetrics"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/base/clock"
+	"github.com/stardustdb/stardust/internal/metrics/bucketmetrics"
 )
 
 // replicationOutcome is a report of push, pull or clone as --json prints it.

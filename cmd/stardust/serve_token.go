@@ -7,7 +7,7 @@ import (
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/tokenfile"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
-	"github.com/stardustdb/stardust/gateway/server"
+	"github.com/stardustdb/stardust/internal/gateway/server"
 )
 
 // envToken is the environment variable that sets the token of a server without accounts.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
-	"github.com/stardustdb/stardust/gateway/accounts"
+	"github.com/stardustdb/stardust/internal/gateway/accounts"
 )
 
 // databasePlace returns a database's absolute path, or its URL without credentials.

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/gateway/internal/committed"
-	"github.com/stardustdb/stardust/gateway/internal/public"
 	"github.com/stardustdb/stardust/gateway/s3"
+	"github.com/stardustdb/stardust/internal/gateway/committed"
+	"github.com/stardustdb/stardust/internal/gateway/public"
 	"github.com/stardustdb/stardust/objectstore"
 )
 

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/gateway/s3/internal/document"
-	"github.com/stardustdb/stardust/gateway/s3/s3err"
+	"github.com/stardustdb/stardust/internal/gateway/s3err"
+	"github.com/stardustdb/stardust/internal/store/uploads"
 	"github.com/stardustdb/stardust/objectstore"
-	"github.com/stardustdb/stardust/objectstore/uploads"
 )
 
 // bucket is a Store under its name.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/stardustdb/stardust/gateway/s3/s3err"
+	"github.com/stardustdb/stardust/internal/gateway/s3err"
 	"github.com/stardustdb/stardust/objectstore"
 )
 

@@ -6,10 +6,10 @@ import (
 	"net"
 	"net/http"
 
-	"github.com/stardustdb/stardust/gateway/internal/hostname"
 	"github.com/stardustdb/stardust/gateway/s3/internal/cors"
 	"github.com/stardustdb/stardust/gateway/s3/internal/document"
-	"github.com/stardustdb/stardust/gateway/s3/s3err"
+	"github.com/stardustdb/stardust/internal/gateway/hostname"
+	"github.com/stardustdb/stardust/internal/gateway/s3err"
 	"github.com/stardustdb/stardust/objectstore"
 )
 

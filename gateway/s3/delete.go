@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/gateway/s3/internal/document"
-	"github.com/stardustdb/stardust/gateway/s3/s3err"
+	"github.com/stardustdb/stardust/internal/gateway/s3err"
 	"github.com/stardustdb/stardust/objectstore"
 )
 

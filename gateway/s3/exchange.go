@@ -9,14 +9,14 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/stardustdb/stardust/gateway/internal/latest"
-	"github.com/stardustdb/stardust/gateway/internal/unread"
 	"github.com/stardustdb/stardust/gateway/s3/internal/auth"
 	"github.com/stardustdb/stardust/gateway/s3/internal/document"
-	"github.com/stardustdb/stardust/gateway/s3/s3err"
+	"github.com/stardustdb/stardust/internal/gateway/latest"
+	"github.com/stardustdb/stardust/internal/gateway/s3err"
+	"github.com/stardustdb/stardust/internal/gateway/unread"
+	"github.com/stardustdb/stardust/internal/store/retry"
+	"github.com/stardustdb/stardust/internal/store/uploads"
 	"github.com/stardustdb/stardust/objectstore"
-	"github.com/stardustdb/stardust/objectstore/retry"
-	"github.com/stardustdb/stardust/objectstore/uploads"
 )
 
 // exchange is one request and its response. Only one goroutine uses it. S3's operations are methods of types that

@@ -11,9 +11,9 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"github.com/stardustdb/stardust/gateway/internal/inert"
 	"github.com/stardustdb/stardust/gateway/s3/internal/auth"
-	"github.com/stardustdb/stardust/gateway/s3/s3err"
+	"github.com/stardustdb/stardust/internal/gateway/inert"
+	"github.com/stardustdb/stardust/internal/gateway/s3err"
 	"github.com/stardustdb/stardust/objectstore"
 )
 

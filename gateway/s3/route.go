@@ -4,7 +4,7 @@ import (
 	"net/http"
 
 	"github.com/stardustdb/stardust/gateway/s3/internal/document"
-	"github.com/stardustdb/stardust/gateway/s3/s3err"
+	"github.com/stardustdb/stardust/internal/gateway/s3err"
 )
 
 // operation is an S3 operation, with the function that serves it.

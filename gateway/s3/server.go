@@ -10,7 +10,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/stardustdb/stardust/gateway/internal/admission"
+	"github.com/stardustdb/stardust/internal/gateway/admission"
 )
 
 // ServerOptions are the options of [NewServer]. Zero fields have defaults.

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"io"
 
-	"github.com/stardustdb/stardust/gateway/s3/s3err"
+	"github.com/stardustdb/stardust/internal/gateway/s3err"
 )
 
 const (

@@ -14,10 +14,10 @@ import (
 
 	"github.com/oklog/ulid/v2"
 
+	"github.com/stardustdb/stardust/internal/testing/slatetest"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/slatedb"
-	"github.com/stardustdb/stardust/slatedb/slatetest"
 )
 
 // inTenants runs a test whose sidecar mirrors 'tenants/*'.

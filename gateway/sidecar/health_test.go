@@ -10,11 +10,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/store/throttle"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
-	"github.com/stardustdb/stardust/objectstore/throttle"
 	"github.com/stardustdb/stardust/slatedb"
 )
 

@@ -7,7 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
 	"github.com/stardustdb/stardust/gateway/s3"
-	"github.com/stardustdb/stardust/mirror/mirrormetrics"
+	"github.com/stardustdb/stardust/internal/metrics/mirrormetrics"
 )
 
 // metrics are the sidecar's own; the mirror and the upstream bring collectors.

@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/stardustdb/stardust/gateway/internal/hostname"
+	"github.com/stardustdb/stardust/internal/gateway/hostname"
 	"github.com/stardustdb/stardust/slatedb"
 )
 

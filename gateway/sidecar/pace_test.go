@@ -7,11 +7,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/store/throttle"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/mirror/vfs"
-	"github.com/stardustdb/stardust/objectstore/throttle"
 )
 
 func (s *scene) upload(key string, parts int, part []byte) {

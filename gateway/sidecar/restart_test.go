@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/store/throttle"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
-	"github.com/stardustdb/stardust/objectstore/throttle"
 )
 
 // restart stops the sidecar, and starts another on its directory.

@@ -13,10 +13,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/stardustdb/stardust/gateway/s3"
-	"github.com/stardustdb/stardust/gateway/s3/s3err"
 	"github.com/stardustdb/stardust/internal/eviction"
+	"github.com/stardustdb/stardust/internal/gateway/s3err"
+	objectmetrics "github.com/stardustdb/stardust/internal/store/metrics"
 	"github.com/stardustdb/stardust/mirror"
-	objectmetrics "github.com/stardustdb/stardust/objectstore/metrics"
 )
 
 // Sidecar is a mirror behind an S3 endpoint, with pages that show how it is

@@ -4,12 +4,12 @@ import (
 	"context"
 	"log/slog"
 
+	"github.com/stardustdb/stardust/internal/store/limit"
+	"github.com/stardustdb/stardust/internal/store/logging"
+	objectmetrics "github.com/stardustdb/stardust/internal/store/metrics"
+	"github.com/stardustdb/stardust/internal/store/retry"
+	"github.com/stardustdb/stardust/internal/store/throttle"
 	"github.com/stardustdb/stardust/objectstore"
-	"github.com/stardustdb/stardust/objectstore/limit"
-	"github.com/stardustdb/stardust/objectstore/logging"
-	objectmetrics "github.com/stardustdb/stardust/objectstore/metrics"
-	"github.com/stardustdb/stardust/objectstore/retry"
-	"github.com/stardustdb/stardust/objectstore/throttle"
 )
 
 // countedUpstream returns the upstream with its calls counted and timed, and logged when the log is that detailed.

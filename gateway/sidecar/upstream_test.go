@@ -24,16 +24,16 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"github.com/aws/smithy-go"
 
+	objectmetrics "github.com/stardustdb/stardust/internal/store/metrics"
+	"github.com/stardustdb/stardust/internal/store/retry"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/logtest"
 	"github.com/stardustdb/stardust/internal/testing/s3test"
+	"github.com/stardustdb/stardust/internal/testing/storetest"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"
-	objectmetrics "github.com/stardustdb/stardust/objectstore/metrics"
-	"github.com/stardustdb/stardust/objectstore/retry"
 	"github.com/stardustdb/stardust/objectstore/s3"
-	"github.com/stardustdb/stardust/objectstore/storetest"
 )
 
 // proxy sits between a sidecar and a real S3 server. When armed, it forwards one write,

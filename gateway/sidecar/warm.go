@@ -6,9 +6,9 @@ import (
 	"errors"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/store/retry"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
-	"github.com/stardustdb/stardust/objectstore/retry"
 	"github.com/stardustdb/stardust/slatedb"
 )
 

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/testing/storetest"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
-	"github.com/stardustdb/stardust/objectstore/storetest"
 )
 
 // startWriteOnce starts a write-once sidecar that has a copy of "k".

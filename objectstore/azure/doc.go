@@ -6,7 +6,7 @@
 // most. It keeps one set of them per blob: when another write of the same object comes
 // first, it discards them, and the upload completes with ErrInvalidPart or the error of
 // its condition. Uploads have no names, so the store is not an
-// objectstore.MultipartStore; package objectstore/uploads can wrap it as one.
+// objectstore.MultipartStore; package internal/store/uploads can wrap it as one.
 //
 // The directories of an account with a hierarchical namespace are no objects. An empty one still
 // shows as a common prefix, and Delete removes it.

@@ -7,9 +7,9 @@ import (
 
 	"github.com/stardustdb/stardust/internal/testing/azuretest"
 	"github.com/stardustdb/stardust/internal/testing/mirrortest"
+	"github.com/stardustdb/stardust/internal/testing/storetest"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/azure"
-	"github.com/stardustdb/stardust/objectstore/storetest"
 )
 
 // open returns the store in a new container of an emulator.

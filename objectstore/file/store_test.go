@@ -5,9 +5,9 @@ import (
 
 	"github.com/stardustdb/stardust/internal/base/system"
 	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/internal/testing/storetest"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/file"
-	"github.com/stardustdb/stardust/objectstore/storetest"
 )
 
 // open returns a store in dir that is closed with the test.

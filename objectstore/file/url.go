@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 
 	"github.com/stardustdb/stardust/internal/base/fileurl"
+	"github.com/stardustdb/stardust/internal/store/opener"
 	"github.com/stardustdb/stardust/objectstore"
-	"github.com/stardustdb/stardust/objectstore/internal/opener"
 )
 
 // Opener returns the registry.Opener of URLs such as file:///directory or

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/oauth2/google"
 
 	"github.com/stardustdb/stardust/internal/base/redact"
+	"github.com/stardustdb/stardust/internal/store/wire"
 	"github.com/stardustdb/stardust/objectstore"
-	"github.com/stardustdb/stardust/objectstore/internal/wire"
 )
 
 // tokenSource returns the source of the options, or else a new one of the default credentials.

@@ -11,8 +11,8 @@ import (
 	"strings"
 
 	"github.com/stardustdb/stardust/internal/base/crc"
+	"github.com/stardustdb/stardust/internal/store/wire"
 	"github.com/stardustdb/stardust/objectstore"
-	"github.com/stardustdb/stardust/objectstore/internal/wire"
 )
 
 // defaultCacheControl is what the XML API says of a private object that has no such attribute.

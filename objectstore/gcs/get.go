@@ -8,8 +8,8 @@ import (
 	"net/url"
 
 	"github.com/stardustdb/stardust/internal/base/crc"
+	"github.com/stardustdb/stardust/internal/store/wire"
 	"github.com/stardustdb/stardust/objectstore"
-	"github.com/stardustdb/stardust/objectstore/internal/wire"
 )
 
 // Get implements objectstore.Store, usually in one request. The bytes of a whole object are compared with its checksum

@@ -12,8 +12,8 @@ import (
 	"net/textproto"
 	"net/url"
 
+	"github.com/stardustdb/stardust/internal/store/wire"
 	"github.com/stardustdb/stardust/objectstore"
-	"github.com/stardustdb/stardust/objectstore/internal/wire"
 )
 
 // Put implements objectstore.Store, in one request that names the object's

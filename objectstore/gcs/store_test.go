@@ -7,9 +7,9 @@ import (
 
 	"github.com/stardustdb/stardust/internal/testing/gcstest"
 	"github.com/stardustdb/stardust/internal/testing/mirrortest"
+	"github.com/stardustdb/stardust/internal/testing/storetest"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/gcs"
-	"github.com/stardustdb/stardust/objectstore/storetest"
 )
 
 // open returns the store in a new bucket of an emulator.

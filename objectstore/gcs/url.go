@@ -6,8 +6,8 @@ import (
 	"io"
 	"net/url"
 
+	"github.com/stardustdb/stardust/internal/store/opener"
 	"github.com/stardustdb/stardust/objectstore"
-	"github.com/stardustdb/stardust/objectstore/internal/opener"
 )
 
 // Opener returns the registry.Opener of URLs such as gs://bucket/prefix. Their

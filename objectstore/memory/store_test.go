@@ -3,9 +3,9 @@ package memory_test
 import (
 	"testing"
 
+	"github.com/stardustdb/stardust/internal/testing/storetest"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"
-	"github.com/stardustdb/stardust/objectstore/storetest"
 )
 
 func TestStoreConforms(t *testing.T) {

@@ -11,10 +11,10 @@ import (
 
 	"github.com/stardustdb/stardust/internal/base/fileurl"
 	"github.com/stardustdb/stardust/internal/base/redact"
+	"github.com/stardustdb/stardust/internal/store/opener"
+	"github.com/stardustdb/stardust/internal/store/prefix"
+	"github.com/stardustdb/stardust/internal/store/retry"
 	"github.com/stardustdb/stardust/objectstore"
-	"github.com/stardustdb/stardust/objectstore/internal/opener"
-	"github.com/stardustdb/stardust/objectstore/prefix"
-	"github.com/stardustdb/stardust/objectstore/retry"
 )
 
 // Options are how a [Registry] opens stores. The zero value will do.

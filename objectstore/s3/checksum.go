@@ -12,8 +12,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 
 	"github.com/stardustdb/stardust/internal/base/spool"
+	"github.com/stardustdb/stardust/internal/store/wire"
 	"github.com/stardustdb/stardust/objectstore"
-	"github.com/stardustdb/stardust/objectstore/internal/wire"
 )
 
 // Under Object Lock, Amazon refuses an upload without a checksum. Ceph refuses a checksum that follows

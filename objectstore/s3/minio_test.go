@@ -10,9 +10,9 @@ import (
 
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/s3test"
+	"github.com/stardustdb/stardust/internal/testing/storetest"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/s3"
-	"github.com/stardustdb/stardust/objectstore/storetest"
 )
 
 func TestStoreConformsOnMinIO(t *testing.T) {

@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/bucketformat"
+	"github.com/stardustdb/stardust/internal/testing/storetest"
 	"github.com/stardustdb/stardust/objectstore"
-	"github.com/stardustdb/stardust/objectstore/storetest"
 )
 
 func TestOneOfTwoWritersGetsANumber(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
+	"github.com/stardustdb/stardust/internal/testing/storetest"
 	"github.com/stardustdb/stardust/objectstore"
-	"github.com/stardustdb/stardust/objectstore/storetest"
 )
 
 func TestBundlesSaveRequests(t *testing.T) {

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
+	"github.com/stardustdb/stardust/internal/testing/storetest"
 	"github.com/stardustdb/stardust/objectstore"
-	"github.com/stardustdb/stardust/objectstore/storetest"
 )
 
 func TestTheHeadIsFoundFromAnyKnownBatch(t *testing.T) {

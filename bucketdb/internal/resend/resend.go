@@ -20,8 +20,8 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/internal/base/silence"
+	"github.com/stardustdb/stardust/internal/store/retry"
 	"github.com/stardustdb/stardust/objectstore"
-	"github.com/stardustdb/stardust/objectstore/retry"
 )
 
 // After is how long a request may be silent on an idle line before it is sent again.

@@ -13,10 +13,10 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/resend"
 	"github.com/stardustdb/stardust/internal/base/clock"
 	"github.com/stardustdb/stardust/internal/base/silence"
+	"github.com/stardustdb/stardust/internal/store/retry"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"
-	"github.com/stardustdb/stardust/objectstore/retry"
 )
 
 const timeout = 10 * time.Second

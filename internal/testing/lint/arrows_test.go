@@ -81,7 +81,7 @@ var rules = []rule{
 	{"mirror/internal/local", []string{module + "/slatedb", module + "/gateway", "github.com/aws/", "net/http"}, "the directory of local copies knows no remote"},
 	{"gateway/s3/internal/auth", []string{module + "/objectstore", module + "/internal/"}, "signatures and bodies are checked without a store"},
 	{"gateway/s3/internal/checksum", []string{module + "/objectstore", module + "/internal/"}, "checksums know no store"},
-	{"gateway/s3/s3err", []string{module + "/"}, "the table of S3's errors depends on nothing of ours"},
+	{"gateway/s3err", []string{module + "/"}, "the table of S3's errors depends on nothing of ours"},
 	{"slatedb", []string{module + "/gateway", "github.com/aws/", "net/http"}, "the policy knows neither HTTP nor clouds"},
 }
 
@@ -94,7 +94,7 @@ type license struct {
 
 var licenses = []license{
 	{[]string{module + "/internal/transfer/importer", module + "/internal/transfer/exporter"}, []string{"", "internal/db/engine"}, "commands and programs reach the rules of a backup through the root package alone"},
-	{[]string{"net/http"}, []string{"gateway", "client", "cmd", "bench", "examples/attachments", "objectstore/s3", "objectstore/gcs", "objectstore/azure", "objectstore/internal/wire", "internal/testing/kit", "internal/testing/s3test", "internal/testing/gcstest", "internal/testing/azuretest"}, "only gateways, clients, drivers and programs speak HTTP"},
+	{[]string{"net/http"}, []string{"gateway", "client", "cmd", "bench", "examples/attachments", "objectstore/s3", "objectstore/gcs", "objectstore/azure", "objectstore/wire", "internal/testing/kit", "internal/testing/s3test", "internal/testing/gcstest", "internal/testing/azuretest"}, "only gateways, clients, drivers and programs speak HTTP"},
 	{[]string{"github.com/aws/", "github.com/Azure/", "golang.org/x/oauth2"}, []string{"bench", "objectstore/s3", "objectstore/gcs", "objectstore/azure", "internal/testing/s3test", "internal/testing/azuretest"}, "only drivers know a cloud's SDK"},
 }
 
@@ -160,7 +160,21 @@ func TestDependencyArrowsPointDown(t *testing.T) {
 	}
 }
 
+// asPublic names the internal part of a public folder as if it lay in that folder, so that one rule covers both.
+var asPublic = strings.NewReplacer(
+	module+"/internal/gateway/", module+"/gateway/",
+	module+"/internal/history/replay", module+"/history/replay",
+	module+"/internal/slatedb/", module+"/slatedb/",
+	module+"/internal/store/", module+"/objectstore/",
+)
+
 func checkArrows(t *testing.T, p *listed) {
+	p.ImportPath = asPublic.Replace(p.ImportPath)
+	for _, paths := range [][]string{p.Imports, p.Deps} {
+		for i, path := range paths {
+			paths[i] = asPublic.Replace(path)
+		}
+	}
 	folder := strings.TrimPrefix(strings.TrimPrefix(p.ImportPath, module), "/")
 	for _, dep := range p.Imports {
 		if dep == module && !importsRoot(folder) {

@@ -44,7 +44,7 @@ func TestPagesThatTheSourceNamesExist(t *testing.T) {
 	page := regexp.MustCompile(`\bdocs/[\w/-]+\.md\b`)
 	source := regexp.MustCompile(`\.(go|h|hpp|c|cpp|py|js|ts|rs|sh|mk|yml|service)$|^Makefile$`)
 	skipped := []string{".git", "bin", "build", "dist", "node_modules", "target", "testdata"}
-	samples := []string{"gateway/web/page_test.go"} // its database has a directory "docs"
+	samples := []string{"internal/gateway/web/page_test.go"} // its database has a directory "docs"
 	named := 0
 	err := fs.WalkDir(root, ".", func(name string, entry fs.DirEntry, err error) error {
 		switch {

@@ -6,10 +6,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stardustdb/stardust/internal/store/storeurl"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
-	"github.com/stardustdb/stardust/objectstore/storeurl"
 )
 
 // Run fetches, writes, reads and scans through a mirror of the empty store at url.

@@ -5,11 +5,11 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/stardustdb/stardust/internal/store/retry"
 	"github.com/stardustdb/stardust/mirror/internal/draft"
 	"github.com/stardustdb/stardust/mirror/internal/local"
 	"github.com/stardustdb/stardust/mirror/internal/source"
 	"github.com/stardustdb/stardust/objectstore"
-	"github.com/stardustdb/stardust/objectstore/retry"
 )
 
 const (

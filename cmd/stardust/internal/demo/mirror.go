@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/store/throttle"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/file"
-	"github.com/stardustdb/stardust/objectstore/throttle"
 )
 
 // The objects and reads of the mirror's demo, and the simulated latency.

@@ -11,9 +11,9 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/stardustdb/stardust/gateway/accounts"
 	"github.com/stardustdb/stardust/internal/base/newfile"
 	"github.com/stardustdb/stardust/internal/base/system"
+	"github.com/stardustdb/stardust/internal/gateway/accounts"
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
 

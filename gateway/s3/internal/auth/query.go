@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/stardustdb/stardust/gateway/s3/s3err"
+	"github.com/stardustdb/stardust/internal/gateway/s3err"
 )
 
 // maxQueryParams bounds the parameters of a query, so that a hostile one costs

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stardustdb/stardust/gateway/s3/s3err"
+	"github.com/stardustdb/stardust/internal/gateway/s3err"
 )
 
 // The examples of Amazon's documentation "Signature Calculations for the

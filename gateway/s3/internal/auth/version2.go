@@ -17,7 +17,7 @@ import (
 
 	"golang.org/x/net/http/httpguts"
 
-	"github.com/stardustdb/stardust/gateway/s3/s3err"
+	"github.com/stardustdb/stardust/internal/gateway/s3err"
 )
 
 // LongestV2 is how far ahead a signature of Version 2 may expire. It does not say when it was made.

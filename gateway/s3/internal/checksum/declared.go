@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/stardustdb/stardust/gateway/s3/s3err"
+	"github.com/stardustdb/stardust/internal/gateway/s3err"
 )
 
 // Declared says which checksum a request promises for its body: in a header,

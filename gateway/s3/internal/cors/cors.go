@@ -13,7 +13,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/stardustdb/stardust/gateway/s3/s3err"
+	"github.com/stardustdb/stardust/internal/gateway/s3err"
 )
 
 const (

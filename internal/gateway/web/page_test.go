@@ -1,0 +1,341 @@
+package web_test
+
+import (
+	"bytes"
+	"context"
+	"embed"
+	"errors"
+	"fmt"
+	"image"
+	"image/color"
+	"image/png"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/gateway/accounts"
+	"github.com/stardustdb/stardust/internal/gateway/server"
+	"github.com/stardustdb/stardust/internal/testing/kit"
+	"github.com/stardustdb/stardust/internal/testing/need"
+)
+
+// shotsVariable names the directory that gets screenshots of the page.
+const shotsVariable = "STARDUST_SCREENSHOTS"
+
+// The page works in a real browser: what it does is listed in e2e/page/page.mjs.
+func TestThePageWorksInABrowser(t *testing.T) {
+	t.Parallel()
+	drive(t, "page.mjs", func(*stardust.DB, string) (*server.Options, []string) { return new(server.Options), nil })
+}
+
+// A server without accounts takes its token from an address or a form: see e2e/page/token.mjs.
+func TestThePageLogsInWithAToken(t *testing.T) {
+	t.Parallel()
+	drive(t, "token.mjs", func(*stardust.DB, string) (*server.Options, []string) {
+		return &server.Options{Token: "the-token-of-this-test"}, nil
+	})
+}
+
+// Uploads resume after a network failure and a reload: see e2e/page/uploads.mjs.
+func TestUploadsGoOnAfterABreak(t *testing.T) {
+	t.Parallel()
+	drive(t, "uploads.mjs", func(*stardust.DB, string) (*server.Options, []string) { return new(server.Options), nil })
+}
+
+// An action applies to the state in which it was chosen: see e2e/page/meanwhile.mjs.
+func TestThePageKeepsWhatHappenedMeanwhile(t *testing.T) {
+	t.Parallel()
+	drive(t, "meanwhile.mjs", func(*stardust.DB, string) (*server.Options, []string) { return new(server.Options), nil })
+}
+
+// Undo, restore, folder uploads and video playback work: see e2e/page/back.mjs.
+func TestThePageBringsThingsBack(t *testing.T) {
+	t.Parallel()
+	drive(t, "back.mjs", func(*stardust.DB, string) (*server.Options, []string) { return new(server.Options), nil })
+}
+
+// The backup before a bad one is found and restored: see e2e/page/backups.mjs.
+func TestThePageKnowsBackups(t *testing.T) {
+	t.Parallel()
+	drive(t, "backups.mjs", func(db *stardust.DB, _ string) (*server.Options, []string) {
+		put := func(ctx context.Context, path, text string) {
+			options := &stardust.PutOptions{Parents: true, File: &stardust.FileAttributes{Symlink: path == "latest.jpg"}}
+			_, err := db.Tree().WithContext(ctx).Put(path, strings.NewReader(text), options)
+			kit.Must(t, err)
+		}
+		put(t.Context(), "latest.jpg", "pictures/star.png")
+		for _, text := range []string{"old", "good", "spoiled"} {
+			kit.Must(t, db.Run(t.Context(), &stardust.RunOptions{Command: "import", Host: "laptop", Destinations: []string{"/backup"}}, func(run context.Context) error {
+				put(run, "backup/a.txt", text)
+				put(t.Context(), "other.txt", text)
+				put(run, "backup/b.txt", text)
+				put(run, "backup/"+text+".txt", text)
+				if text != "spoiled" {
+					return nil
+				}
+				_, err := db.Tree().Import(run, embed.FS{}, 0, &stardust.ImportOptions{Message: "after the upgrade", EndsRun: true})
+				return err
+			}))
+		}
+		runs, err := db.FinishedRuns()
+		kit.Must(t, err)
+		kit.Must(t, db.SetTag(t.Context(), "last-night", runs[1].Revision))
+		return new(server.Options), nil
+	})
+}
+
+// Two people work with it at once, and neither loses anything: see
+// e2e/page/together.mjs.
+func TestTwoUseThePageAtOnce(t *testing.T) {
+	t.Parallel()
+	drive(t, "together.mjs", func(*stardust.DB, string) (*server.Options, []string) { return new(server.Options), nil })
+}
+
+// A directory of a million entries costs no more than a screen of them: see
+// e2e/page/million.mjs.
+func TestAMillionEntriesAreShown(t *testing.T) {
+	need.BeforeRelease(t)
+	drive(t, "million.mjs", func(db *stardust.DB, _ string) (*server.Options, []string) {
+		makeLarge(t, db.Tree(), "million", 1_000_000, "n%07d", nil)
+		return new(server.Options), nil
+	})
+}
+
+// makeLarge makes a directory of n children, named by their numbers: files of some contents
+// in turn, or directories if there are none.
+func makeLarge(t *testing.T, tree stardust.Tree, name string, n int, format string, contents []stardust.Digest) {
+	t.Helper()
+	directory, _, err := tree.MakeDirectories(name)
+	for i := 0; i < n && err == nil; {
+		nodes := make([]stardust.NewNode, min(4000, n-i))
+		for j := range nodes {
+			nodes[j] = stardust.NewNode{Name: fmt.Sprintf(format, i), Parent: directory.Entity}
+			if len(contents) > 0 {
+				nodes[j].Digest = &contents[i%len(contents)]
+			}
+			i++
+		}
+		_, err = tree.Create(nodes...)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// Sorting and selections work in a folder of 100,000 files: see e2e/page/large.mjs.
+func TestALargeFolderIsSortedAndSelected(t *testing.T) {
+	need.NoRace(t)
+	t.Parallel()
+	drive(t, "large.mjs", func(db *stardust.DB, _ string) (*server.Options, []string) {
+		small, errSmall := db.Tree().Resolve("readme.txt")
+		larger, errLarger := db.Tree().Resolve("notes.md")
+		if err := errors.Join(errSmall, errLarger); err != nil {
+			t.Fatal(err)
+		}
+		makeLarge(t, db.Tree(), "large", 100_000, "IMG_%d.jpg", []stardust.Digest{small.Digest, larger.Digest})
+		return new(server.Options), nil
+	})
+}
+
+// What the page says of the past, of addresses and of errors is true: see e2e/page/truth.mjs.
+func TestThePageTellsTheTruth(t *testing.T) {
+	need.NoRace(t)
+	t.Parallel()
+	drive(t, "truth.mjs", func(*stardust.DB, string) (*server.Options, []string) { return new(server.Options), nil })
+}
+
+// Deleted files, the folder picker, photos, Markdown and CSV work: see e2e/page/everyday.mjs.
+func TestThePageHasWhatPeopleReachFor(t *testing.T) {
+	t.Parallel()
+	drive(t, "everyday.mjs", func(*stardust.DB, string) (*server.Options, []string) { return new(server.Options), nil })
+}
+
+// Attributes are searched, shown and edited: see e2e/page/attributes.mjs.
+func TestThePageSearchesAndEditsAttributes(t *testing.T) {
+	t.Parallel()
+	drive(t, "attributes.mjs", func(*stardust.DB, string) (*server.Options, []string) { return new(server.Options), nil })
+}
+
+// Results have columns, totals and no end, and files are labeled: see e2e/page/library.mjs.
+func TestThePageServesALibraryOfDocuments(t *testing.T) {
+	need.NoRace(t)
+	t.Parallel()
+	drive(t, "library.mjs", func(db *stardust.DB, _ string) (*server.Options, []string) {
+		b := db.Tree().NewBatch(nil)
+		for i := range 1500 {
+			owner, labels := []string{"Ada Lovelace", "Ada Lovelace", "bob"}[i%3], []string{"paid tax", "paid", `"<b>R&D</b> a=b"`, "", "paid"}[i%5]
+			attributes, err := stardust.Parse(fmt.Appendf(nil, `owner %q amount %d due "2026-05-%02d" labels [%s]`, owner, 1500-i, 1+i%28, labels), stardust.DUST)
+			kit.Must(t, err)
+			kit.Must(t, b.Put(fmt.Sprintf("bills/bill-%04d.txt", i), strings.NewReader("A bill"), &stardust.PutOptions{Parents: true, Attributes: attributes}))
+		}
+		_, err := b.Commit()
+		kit.Must(t, err)
+		return new(server.Options), nil
+	})
+}
+
+// An action on all results of a search touches no other file: see e2e/page/results.mjs.
+func TestAnActionTouchesOnlyWhatTheSearchShows(t *testing.T) {
+	need.NoRace(t)
+	t.Parallel()
+	drive(t, "results.mjs", func(*stardust.DB, string) (*server.Options, []string) { return new(server.Options), nil })
+}
+
+// Words are found, labels narrow a search, and an edit keeps its type: see e2e/page/typing.mjs.
+func TestThePageUnderstandsWhatIsTyped(t *testing.T) {
+	need.NoRace(t)
+	t.Parallel()
+	drive(t, "typing.mjs", func(*stardust.DB, string) (*server.Options, []string) { return new(server.Options), nil })
+}
+
+// A value that no file has is named, unclear input is refused, and equal names get numbers: see e2e/page/mistakes.mjs.
+func TestThePageCatchesMistakes(t *testing.T) {
+	need.NoRace(t)
+	t.Parallel()
+	drive(t, "mistakes.mjs", func(*stardust.DB, string) (*server.Options, []string) { return new(server.Options), nil })
+}
+
+// The focus is never lost, and axe-core finds no fault: see e2e/page/keys.mjs.
+func TestThePageWorksByKeyboard(t *testing.T) {
+	need.NoRace(t)
+	t.Parallel()
+	drive(t, "keys.mjs", func(*stardust.DB, string) (*server.Options, []string) { return new(server.Options), nil })
+}
+
+// CSV and Markdown are read as other programs save them, and an upload says what it replaced: see
+// e2e/page/reading.mjs.
+func TestThePageReadsFilesAsTheyAreSaved(t *testing.T) {
+	need.NoRace(t)
+	t.Parallel()
+	drive(t, "reading.mjs", func(*stardust.DB, string) (*server.Options, []string) { return new(server.Options), nil })
+}
+
+// Ten tabs work, and tell of a lost server or login: see e2e/page/away.mjs.
+func TestTabsFollowAServerThatComesAndGoes(t *testing.T) {
+	t.Parallel()
+	drive(t, "away.mjs", func(*stardust.DB, string) (*server.Options, []string) {
+		people, err := accounts.Open(filepath.Join(t.TempDir(), "accounts"), true)
+		if err == nil {
+			err = people.SetUser(accounts.User{Name: "ann", Write: true}, "correct horse")
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		return &server.Options{Accounts: people}, nil
+	})
+}
+
+// Users log in, and links show what they share: see e2e/page/people.mjs.
+func TestThePageIsForThoseWhoMay(t *testing.T) {
+	t.Parallel()
+	drive(t, "people.mjs", func(db *stardust.DB, base string) (*server.Options, []string) {
+		people, err := accounts.Open(filepath.Join(t.TempDir(), "accounts"), true)
+		if err != nil {
+			t.Fatal(err)
+		}
+		const password = "correct horse"
+		old, err := db.Tree().Resolve("docs/guide.md")
+		if err != nil {
+			t.Fatal(err)
+		}
+		expires := time.Now().Add(time.Hour)
+		file, err := people.Sign(&accounts.Link{Root: "readme.txt", Expires: expires})
+		if err != nil {
+			t.Fatal(err)
+		}
+		directory, err := people.Sign(&accounts.Link{Root: "docs", At: old.Revision - 1, Expires: expires})
+		if err != nil {
+			t.Fatal(err)
+		}
+		err = errors.Join(people.SetUser(accounts.User{Name: "ann", Write: true}, password), people.SetUser(accounts.User{Name: "guest", Root: "docs"}, password),
+			people.SetUser(accounts.User{Name: "bob", Write: true, Root: "docs"}, password))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return &server.Options{Accounts: people}, []string{base + "s/" + file + "/", base + "s/" + directory + "/"}
+	})
+}
+
+// drive runs a script against a server.
+func drive(t *testing.T, script string, prepare func(db *stardust.DB, base string) (*server.Options, []string)) {
+	t.Helper()
+	need.Ask(t, need.Playwright)
+	node, chromium := need.Program(t, need.Node), need.Program(t, need.Chromium)
+	db, err := stardust.Open(filepath.Join(t.TempDir(), "db"), &stardust.Options{Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = db.Close() }()
+	fill(t, db.Tree())
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	base := "http://" + listener.Addr().String() + "/"
+	options, arguments := prepare(db, base)
+	ctx, cancel := context.WithCancel(t.Context())
+	options.Closing, options.Uploads = ctx.Done(), filepath.Join(t.TempDir(), "uploads")
+	served := make(chan error, 1)
+	go func() {
+		served <- server.NewServer([]*server.Site{server.NewSite(db, options)}, nil).Serve(ctx, listener)
+	}()
+	arguments = append([]string{script, base, chromium}, append(arguments, os.Getenv(shotsVariable))...)
+	cmd := exec.CommandContext(t.Context(), node, arguments...)
+	cmd.Dir = filepath.Join("..", "..", "..", "e2e", "page")
+	if _, err := os.ReadDir(cmd.Dir); err != nil { // so that go test sees when a script has changed, and runs it again
+		t.Fatal(err)
+	}
+	out, err := cmd.CombinedOutput()
+	cancel()
+	if stopped := <-served; stopped != nil {
+		t.Errorf("the end of the server: %v", stopped)
+	}
+	if err != nil {
+		t.Errorf("%v\n%s", err, out)
+	} else {
+		t.Logf("%s", out)
+	}
+}
+
+// fill creates the content that the page displays.
+func fill(t *testing.T, tree stardust.Tree) {
+	t.Helper()
+	picture := image.NewRGBA(image.Rect(0, 0, 320, 200))
+	for x := range 320 {
+		for y := range 200 {
+			picture.Set(x, y, color.RGBA{uint8(40 + x/2), uint8(30 + y/2), uint8(160 + x/4), 255})
+		}
+	}
+	var encoded bytes.Buffer
+	if err := png.Encode(&encoded, picture); err != nil {
+		t.Fatal(err)
+	}
+	for _, file := range [][2]string{
+		{"docs/guide.md", "# Guide\n\nThe first way to do it.\nWhat stays.\n"},
+		{"docs/guide.md", "# Guide\n\nThe second way to do it, which is better.\nWhat stays.\n"},
+		{"docs/plan.txt", strings.Repeat("A line of the plan.\n", 40)},
+		{"pictures/star.png", encoded.String()},
+		{"readme.txt", "Hello.\n"},
+		{"notes.md", "# Notes\n"},
+		{"report.pdf", "%PDF-1.4\n"},
+		{"song.mp3", strings.Repeat("x", 300_000)},
+		{"film.webm", strings.Repeat("y", 3_000_000)},
+		{"archive.tar", strings.Repeat("z", 12_000)},
+	} {
+		if _, err := tree.Put(file[0], strings.NewReader(file[1]), &stardust.PutOptions{Parents: true}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	nodes := []stardust.NewNode{{Name: "many"}}
+	for i := range 900 {
+		nodes = append(nodes, stardust.NewNode{Name: fmt.Sprintf("%04d", i), Under: 1})
+	}
+	if _, err := tree.Create(nodes...); err != nil {
+		t.Fatal(err)
+	}
+}
