@@ -88,7 +88,7 @@ fmt: $(BIN)/golangci-lint
 generate:
 	$(GO) test ./cmd/stardust -run TestTheReferenceIsCurrent -update
 	@$(GO) run ./tools/needs flatc
-	$(GO) generate ./slatedb
+	$(GO) generate ./internal/slatedb/slateformat
 
 $(BIN)/golangci-lint: tools.mod tools.sum
 	$(GO) build -modfile=tools.mod -ldflags='-s -w' -o $@ github.com/golangci/golangci-lint/v2/cmd/golangci-lint

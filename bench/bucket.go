@@ -14,6 +14,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/internal/testing/storetest"
 	"github.com/stardustdb/stardust/objectstore"
 	memstore "github.com/stardustdb/stardust/objectstore/memory"
@@ -33,7 +34,7 @@ type far struct {
 func newFar(inner objectstore.Store) *far {
 	f := &far{counts: make(map[string]int)}
 	f.Store = storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
-		if op == objectstore.OpGet && strings.HasPrefix(string(path), "log/") {
+		if op == storeop.Get && strings.HasPrefix(string(path), "log/") {
 			f.batches.Add(1)
 		}
 		f.mu.Lock()
@@ -50,7 +51,7 @@ func (f *far) taken() (writes, reads int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for op, n := range f.counts {
-		if op == objectstore.OpGet || op == objectstore.OpHead {
+		if op == storeop.Get || op == storeop.Head {
 			reads += n
 		} else {
 			writes += n

@@ -10,6 +10,7 @@ import (
 
 	gateway "github.com/stardustdb/stardust/gateway/s3"
 	"github.com/stardustdb/stardust/gateway/sidecar"
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/internal/store/throttle"
 	"github.com/stardustdb/stardust/objectstore"
 	memstore "github.com/stardustdb/stardust/objectstore/memory"
@@ -143,7 +144,7 @@ func (u *slateUpstream) waitForRuns(ctx context.Context, root objectstore.Path) 
 	defer ticks.Stop()
 	for {
 		// The collector may delete a manifest while it is read.
-		m, err := slatedb.LatestManifest(ctx, u.store, root)
+		m, err := slateformat.LatestManifest(ctx, u.store, root)
 		if err == nil && len(m.Root.SortedRuns) > 0 && len(m.Root.L0) < slateSources {
 			return nil
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/storage/digest"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 	"github.com/stardustdb/stardust/internal/testing/storetest"
@@ -218,11 +219,11 @@ func TestBadInputIsNamed(t *testing.T) {
 			b.behind, b.ahead = other.behind, other.ahead
 			return ""
 		}, nil, "", []string{"push", "pull"}},
-		"no right to read":           {func(b *badBucket) string { b.denied(objectstore.OpGet, ""); return "stardust.json" }, objectstore.ErrPermissionDenied, "needs the rights to read", all},
-		"no right to list":           {func(b *badBucket) string { b.denied(objectstore.OpList, ""); return "in memory" }, objectstore.ErrPermissionDenied, "list", all},
-		"no right to create":         {func(b *badBucket) string { b.denied(objectstore.OpPut, ""); return "stardust.json" }, objectstore.ErrPermissionDenied, "create", []string{"push", "gc"}},
-		"no right to create batches": {func(b *badBucket) string { b.denied(objectstore.OpPut, batchlog.Prefix); return batchlog.Prefix }, objectstore.ErrPermissionDenied, "create", []string{"push"}},
-		"no right to read packs":     {func(b *badBucket) string { b.denied(objectstore.OpGet, bucket.PackPrefix); return bucket.PackPrefix }, objectstore.ErrPermissionDenied, "needs the rights to read", []string{"pull", "clone", "fsck"}},
+		"no right to read":           {func(b *badBucket) string { b.denied(storeop.Get, ""); return "stardust.json" }, objectstore.ErrPermissionDenied, "needs the rights to read", all},
+		"no right to list":           {func(b *badBucket) string { b.denied(storeop.List, ""); return "in memory" }, objectstore.ErrPermissionDenied, "list", all},
+		"no right to create":         {func(b *badBucket) string { b.denied(storeop.Put, ""); return "stardust.json" }, objectstore.ErrPermissionDenied, "create", []string{"push", "gc"}},
+		"no right to create batches": {func(b *badBucket) string { b.denied(storeop.Put, batchlog.Prefix); return batchlog.Prefix }, objectstore.ErrPermissionDenied, "create", []string{"push"}},
+		"no right to read packs":     {func(b *badBucket) string { b.denied(storeop.Get, bucket.PackPrefix); return bucket.PackPrefix }, objectstore.ErrPermissionDenied, "needs the rights to read", []string{"pull", "clone", "fsck"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := base.fork(t)
@@ -290,8 +291,8 @@ func TestBadInputOfLiveDatabasesIsNamed(t *testing.T) {
 			b.write(batchlog.Path(b.head()), data)
 			return string(batchlog.Path(b.head()))
 		}, ErrNewer, "upgrade to read it"},
-		"no right to list":        {func(b *badBucket) string { b.denied(objectstore.OpList, ""); return "in memory" }, objectstore.ErrPermissionDenied, "rights"},
-		"no right to create":      {func(b *badBucket) string { b.denied(objectstore.OpPut, ""); return "stardust.json" }, objectstore.ErrPermissionDenied, "create"},
+		"no right to list":        {func(b *badBucket) string { b.denied(storeop.List, ""); return "in memory" }, objectstore.ErrPermissionDenied, "rights"},
+		"no right to create":      {func(b *badBucket) string { b.denied(storeop.Put, ""); return "stardust.json" }, objectstore.ErrPermissionDenied, "create"},
 		"another database":        {func(b *badBucket) string { b.behind = other.behind; return "have diverged" }, ErrDiverged, "Push to another place"},
 		"the file open elsewhere": {func(*badBucket) string { return "" }, stardust.StatusConflict, "in use"},
 	} {

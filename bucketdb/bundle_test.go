@@ -13,6 +13,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucketformat"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/storetest"
 	"github.com/stardustdb/stardust/objectstore"
@@ -55,7 +56,7 @@ func pathsUnder(t *testing.T, store objectstore.Store, prefix string) (paths []o
 func counting(store objectstore.Store, prefix string) (objectstore.Store, *atomic.Int64) {
 	n := new(atomic.Int64)
 	return storetest.Faulty(store, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
-		if op == objectstore.OpGet && strings.HasPrefix(path.String(), prefix) {
+		if op == storeop.Get && strings.HasPrefix(path.String(), prefix) {
 			n.Add(1)
 		}
 		return storetest.Fault{}
@@ -168,7 +169,7 @@ func TestTheLogDoesInsteadOfABundle(t *testing.T) {
 func TestABundleThatWasNotWrittenComesLater(t *testing.T) {
 	inner, db := newStore(), newDB(t)
 	store := storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
-		if op == objectstore.OpPut && strings.HasPrefix(path.String(), batchlog.BundlePrefix) {
+		if op == storeop.Put && strings.HasPrefix(path.String(), batchlog.BundlePrefix) {
 			return storetest.Fault{Before: objectstore.ErrPermissionDenied}
 		}
 		return storetest.Fault{}

@@ -17,6 +17,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/internal/store/retry"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 	"github.com/stardustdb/stardust/internal/testing/storetest"
@@ -114,7 +115,7 @@ func TestALostAnswerIsReadBack(t *testing.T) {
 	fill(t, db)
 	lost := 0
 	faulty := storetest.Faulty(store, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
-		if op != objectstore.OpPut || strings.HasPrefix(path.String(), "probe-") {
+		if op != storeop.Put || strings.HasPrefix(path.String(), "probe-") {
 			return storetest.Fault{}
 		}
 		lost++
@@ -175,7 +176,7 @@ func (s *lateStore) Put(ctx context.Context, path objectstore.Path, body objects
 		_, err := s.Store.Put(ctx, path, objectstore.Bytes(data), options)
 		return err
 	}
-	return nil, &objectstore.Error{Op: objectstore.OpPut, Path: path.String(), Err: context.DeadlineExceeded}
+	return nil, &objectstore.Error{Op: storeop.Put, Path: path.String(), Err: context.DeadlineExceeded}
 }
 
 // TestOneOfTwoPushersIsTold has two replicas push different changes concurrently.
@@ -190,7 +191,7 @@ func TestOneOfTwoPushersIsTold(t *testing.T) {
 	// The other push lands between reading the log and the PUT.
 	var once sync.Once
 	between := storetest.Faulty(store, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
-		if op == objectstore.OpPut && strings.HasPrefix(path.String(), batchlog.Prefix) {
+		if op == storeop.Put && strings.HasPrefix(path.String(), batchlog.Prefix) {
 			once.Do(func() { mustPush(t, other, store) })
 		}
 		return storetest.Fault{}
@@ -428,7 +429,7 @@ func TestAPushOfARevisionGoesOnAfterLaterChunksCameFirst(t *testing.T) {
 	var once sync.Once
 	overtaken := storetest.Faulty(store, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
 		_, isBatch := batchlog.ParsePath(path)
-		if op == objectstore.OpPut && isBatch {
+		if op == storeop.Put && isBatch {
 			once.Do(func() { pushTwoChunks(t, db, store) })
 		}
 		return storetest.Fault{}
@@ -475,9 +476,9 @@ func TestNotWrittenIsSaidExactlyWhenNoAttemptCanLand(t *testing.T) {
 		db, puts := openLive(t, inner, nil), 0
 		faulty := storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
 			switch {
-			case !strings.HasPrefix(path.String(), batchlog.Prefix), op != objectstore.OpPut && puts == 0:
+			case !strings.HasPrefix(path.String(), batchlog.Prefix), op != storeop.Put && puts == 0:
 				return storetest.Fault{}
-			case op != objectstore.OpPut:
+			case op != storeop.Put:
 				return storetest.Fault{Before: c.read}
 			}
 			if puts++; puts == 1 {

@@ -18,6 +18,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 	"github.com/stardustdb/stardust/internal/testing/storetest"
@@ -448,7 +449,7 @@ func TestATrackedReplicaKeepsUpByReadingAlone(t *testing.T) {
 	var down atomic.Bool
 	var requests atomic.Int64
 	store := storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
-		if requests.Add(1); op == objectstore.OpPut || op == objectstore.OpDelete {
+		if requests.Add(1); op == storeop.Put || op == storeop.Delete {
 			t.Errorf("%s %s", op, path)
 		}
 		if down.Load() {

@@ -22,6 +22,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucketformat"
 	"github.com/stardustdb/stardust/bucketdb/internal/collect"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 	"github.com/stardustdb/stardust/internal/testing/storetest"
@@ -33,7 +34,7 @@ import (
 func interrupted(t *testing.T, db *stardust.DB, store objectstore.Store) {
 	t.Helper()
 	_, err := Push(t.Context(), db, storetest.Faulty(store, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
-		if op == objectstore.OpPut && strings.HasPrefix(path.String(), batchlog.Prefix) {
+		if op == storeop.Put && strings.HasPrefix(path.String(), batchlog.Prefix) {
 			return storetest.Fault{Before: errCut}
 		}
 		return storetest.Fault{}
@@ -239,7 +240,7 @@ func TestGCNeedsTheRightToDelete(t *testing.T) {
 	put(t, db, "a", noise.Bytes(7, 900<<10))
 	interrupted(t, db, store)
 	denied := storetest.Faulty(store, storetest.FaultyOptions{Script: func(op string, _ objectstore.Path) storetest.Fault {
-		if op == objectstore.OpDelete {
+		if op == storeop.Delete {
 			return storetest.Fault{Before: objectstore.ErrPermissionDenied}
 		}
 		return storetest.Fault{}

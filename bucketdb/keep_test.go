@@ -21,6 +21,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/internal/base/status"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 	"github.com/stardustdb/stardust/internal/testing/storetest"
@@ -36,7 +37,7 @@ type packReads struct {
 
 func (s *packReads) Get(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	if s.away.Load() {
-		return nil, &objectstore.Error{Op: objectstore.OpGet, Path: string(path), Err: errors.New("the network is away")}
+		return nil, &objectstore.Error{Op: storeop.Get, Path: string(path), Err: errors.New("the network is away")}
 	}
 	// Eviction asks for a pack's size whenever it likes, which reads nothing.
 	if strings.HasPrefix(string(path), bucket.PackPrefix) && (options == nil || !options.Head) {
@@ -283,7 +284,7 @@ func TestContentLeavesOnceTheBucketHasIt(t *testing.T) {
 	var small *DB
 	var tried atomic.Bool
 	store := storetest.Faulty(newStore(), storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
-		if op == objectstore.OpPut && strings.HasPrefix(string(path), bucket.PackPrefix) && !tried.Swap(true) { // when nothing may leave yet
+		if op == storeop.Put && strings.HasPrefix(string(path), bucket.PackPrefix) && !tried.Swap(true) { // when nothing may leave yet
 			return storetest.Fault{Before: small.live.fetcher.Keeper().Trim(t.Context())}
 		}
 		return storetest.Fault{}
@@ -399,7 +400,7 @@ func TestDamagedContentIsFetchedAgain(t *testing.T) {
 type reading struct{ objectstore.Store }
 
 func (s *reading) Put(_ context.Context, path objectstore.Path, _ objectstore.Body, _ *objectstore.PutOptions) (*objectstore.PutResult, error) {
-	return nil, &objectstore.Error{Op: objectstore.OpPut, Path: string(path), Err: objectstore.ErrPermissionDenied}
+	return nil, &objectstore.Error{Op: storeop.Put, Path: string(path), Err: objectstore.ErrPermissionDenied}
 }
 
 // TestReadingNeedsNoRightToWrite also checks that a denied write says which permission it

@@ -23,6 +23,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/lease"
 	"github.com/stardustdb/stardust/internal/base/clock"
 	"github.com/stardustdb/stardust/internal/storage/digest"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 	"github.com/stardustdb/stardust/internal/testing/storetest"
@@ -121,7 +122,7 @@ func TestSeveralWriteAtTheSameTime(t *testing.T) {
 			return storetest.Fault{}
 		}
 		switch fate := random.Float64(); {
-		case fate < 0.05 && op == objectstore.OpPut:
+		case fate < 0.05 && op == storeop.Put:
 			return storetest.Fault{After: objectstore.Transient(errCut, 0)}
 		case fate < 0.08:
 			return storetest.Fault{Before: objectstore.Transient(errCut, 0)}
@@ -239,7 +240,7 @@ func TestALookThatIsCutOffIsRepeated(t *testing.T) {
 	var first, cut sync.Once
 	setStore(two.live.bucket, storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) (fault storetest.Fault) {
 		if strings.HasPrefix(path.String(), batchlog.Prefix) {
-			if op == objectstore.OpPut {
+			if op == storeop.Put {
 				first.Do(func() { put(t, one.DB, "theirs", []byte("1")) })
 			} else {
 				cut.Do(func() { fault.Before = objectstore.Transient(errCut, 0) })
@@ -262,7 +263,7 @@ func TestWhatMayStillArriveIsNotSaidToBeRefused(t *testing.T) {
 	db := openLive(t, inner, nil)
 	puts := 0
 	setStore(db.live.bucket, storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
-		if op != objectstore.OpPut || !strings.HasPrefix(path.String(), batchlog.Prefix) {
+		if op != storeop.Put || !strings.HasPrefix(path.String(), batchlog.Prefix) {
 			return storetest.Fault{}
 		}
 		if puts++; puts == 1 {
@@ -289,7 +290,7 @@ func TestAnUnknownOutcomeShowsLater(t *testing.T) {
 				switch {
 				case !strings.HasPrefix(path.String(), batchlog.Prefix), path == batchlog.Path(1):
 					return storetest.Fault{}
-				case op == objectstore.OpPut && arrived:
+				case op == storeop.Put && arrived:
 					return storetest.Fault{After: objectstore.Transient(errCut, 0)}
 				}
 				return storetest.Fault{Before: objectstore.Transient(errCut, 0)}
@@ -320,7 +321,7 @@ func TestAWriteThatIsNotTakenChangesNothing(t *testing.T) {
 	put(t, db.DB, "first", []byte("1"))
 	for _, prefix := range []string{batchlog.Prefix, bucket.PackPrefix} {
 		setStore(db.live.bucket, storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
-			if op == objectstore.OpPut && strings.HasPrefix(path.String(), prefix) {
+			if op == storeop.Put && strings.HasPrefix(path.String(), prefix) {
 				return storetest.Fault{Before: objectstore.ErrPermissionDenied}
 			}
 			return storetest.Fault{}
@@ -349,7 +350,7 @@ func TestWritesThatWaitShareABatch(t *testing.T) {
 	held, waiting := make(chan struct{}), make(chan struct{}, callers)
 	var once sync.Once
 	setStore(db.live.bucket, storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
-		if op == objectstore.OpPut && strings.HasPrefix(path.String(), batchlog.Prefix) {
+		if op == storeop.Put && strings.HasPrefix(path.String(), batchlog.Prefix) {
 			once.Do(func() { <-held })
 		}
 		return storetest.Fault{}

@@ -22,6 +22,7 @@ import (
 	"github.com/stardustdb/stardust/internal/db/replica"
 	"github.com/stardustdb/stardust/internal/store/prefix"
 	"github.com/stardustdb/stardust/internal/store/retry"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
@@ -164,7 +165,7 @@ func TestAPushDuringACheckIsNoDamage(t *testing.T) {
 	mustPush(t, db, inner)
 	pushes := uint64(0)
 	store := storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, _ objectstore.Path) storetest.Fault {
-		if op == objectstore.OpList {
+		if op == storeop.List {
 			pushes++
 			put(t, db, "a", noise.Bytes(pushes, 2*defaultMaxEmbeddedPack))
 			mustPush(t, db, inner)
@@ -534,7 +535,7 @@ func TestAJobEndsAtAStoreThatContradictsItself(t *testing.T) {
 	db, store := nights(t, false)
 	stale := func() objectstore.Store {
 		return withinRequests(t, store, 500, func(op string, path objectstore.Path) storetest.Fault {
-			if op != objectstore.OpPut && path == batchlog.Path(6) {
+			if op != storeop.Put && path == batchlog.Path(6) {
 				return storetest.Fault{Before: objectstore.ErrNotFound}
 			}
 			return storetest.Fault{}

@@ -24,6 +24,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/bucketformat"
 	"github.com/stardustdb/stardust/bucketdb/internal/crypt"
 	"github.com/stardustdb/stardust/internal/storage/seal"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"
@@ -613,7 +614,7 @@ func (w *world) fate(c *call) fate {
 		return []fate{isLost, loseAnswer, isLate, isRepeated}[w.draw(4)]
 	case "list":
 		return []fate{isLost, isCut, isStale, isStale}[w.draw(4)]
-	case objectstore.OpGet, objectstore.OpHead:
+	case storeop.Get, storeop.Head:
 		return []fate{isLost, isCut}[w.draw(2)]
 	case "bookmark":
 		return isFull
@@ -715,15 +716,15 @@ func (s *gated) Put(ctx context.Context, path objectstore.Path, body objectstore
 		s.w.later(s.p, "put "+string(path), func() error { _, err := put(); return err })
 	}
 	if err != nil {
-		return nil, s.fail(objectstore.OpPut, path, err)
+		return nil, s.fail(storeop.Put, path, err)
 	}
 	lost := objectstore.Transient(errCut, 0)
 	switch f {
 	case isLost:
-		return nil, s.fail(objectstore.OpPut, path, lost)
+		return nil, s.fail(storeop.Put, path, lost)
 	case isLate:
 		s.w.later(s.p, "put "+string(path), func() error { _, err := put(); return err })
-		return nil, s.fail(objectstore.OpPut, path, context.DeadlineExceeded)
+		return nil, s.fail(storeop.Put, path, context.DeadlineExceeded)
 	case arrivesTwice:
 		s.w.later(nil, "put "+string(path), func() error { _, err := put(); return err })
 	case isRepeated:
@@ -731,16 +732,16 @@ func (s *gated) Put(ctx context.Context, path objectstore.Path, body objectstore
 	}
 	result, err := put()
 	if err == nil && f == loseAnswer {
-		return nil, s.fail(objectstore.OpPut, path, lost)
+		return nil, s.fail(storeop.Put, path, lost)
 	}
 	return result, err
 }
 
 // Get implements objectstore.Store.
 func (s *gated) Get(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
-	op := objectstore.OpGet
+	op := storeop.Get
 	if options != nil && options.Head {
-		op = objectstore.OpHead
+		op = storeop.Head
 	}
 	f, err := s.w.gate(ctx, s.p, op+" "+string(path))
 	s.doubt(path, f != goesWell || err != nil)
@@ -772,7 +773,7 @@ func (cutReader) Read([]byte) (int, error) {
 func (s *gated) Delete(ctx context.Context, path objectstore.Path) error {
 	f, err := s.w.gate(ctx, s.p, "delete "+string(path))
 	if err != nil {
-		return s.fail(objectstore.OpDelete, path, err)
+		return s.fail(storeop.Delete, path, err)
 	}
 	remove := func() error {
 		s.w.touch(path)
@@ -780,16 +781,16 @@ func (s *gated) Delete(ctx context.Context, path objectstore.Path) error {
 	}
 	switch f {
 	case isLost:
-		return s.fail(objectstore.OpDelete, path, objectstore.Transient(errCut, 0))
+		return s.fail(storeop.Delete, path, objectstore.Transient(errCut, 0))
 	case isLate:
 		s.w.later(nil, "delete "+string(path), remove)
-		return s.fail(objectstore.OpDelete, path, context.DeadlineExceeded)
+		return s.fail(storeop.Delete, path, context.DeadlineExceeded)
 	case isRepeated:
 		_ = remove() // the response is lost
 	}
 	err = remove()
 	if f == loseAnswer {
-		return s.fail(objectstore.OpDelete, path, objectstore.Transient(errCut, 0))
+		return s.fail(storeop.Delete, path, objectstore.Transient(errCut, 0))
 	}
 	return err
 }
@@ -802,12 +803,12 @@ func (s *gated) List(ctx context.Context, options *objectstore.ListOptions) iter
 			err = objectstore.Transient(errCut, 0)
 		}
 		if err != nil {
-			yield(objectstore.ObjectMeta{}, s.fail(objectstore.OpList, objectstore.Path(options.Prefix), err))
+			yield(objectstore.ObjectMeta{}, s.fail(storeop.List, objectstore.Path(options.Prefix), err))
 			return
 		}
 		for i, meta := range s.w.listing(options, f == isStale) {
 			if f == isCut && i > 1 {
-				yield(objectstore.ObjectMeta{}, s.fail(objectstore.OpList, objectstore.Path(options.Prefix), objectstore.Transient(errCut, 0)))
+				yield(objectstore.ObjectMeta{}, s.fail(storeop.List, objectstore.Path(options.Prefix), objectstore.Transient(errCut, 0)))
 				return
 			}
 			if strings.HasPrefix(string(meta.Path), options.Prefix) && string(meta.Path) > options.Offset && !yield(meta, nil) {

@@ -12,6 +12,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/internal/store/prefix"
 	"github.com/stardustdb/stardust/internal/store/retry"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/internal/testing/azuretest"
 	"github.com/stardustdb/stardust/internal/testing/gcstest"
 	"github.com/stardustdb/stardust/internal/testing/need"
@@ -118,7 +119,7 @@ func TestEveryStoreHoldsADatabase(t *testing.T) {
 
 // appendOnly returns a view of a store that may only read, list and create.
 func appendOnly(store objectstore.Store) objectstore.Store {
-	allowed := []string{objectstore.OpGet, objectstore.OpHead, objectstore.OpList, objectstore.OpPut}
+	allowed := []string{storeop.Get, storeop.Head, storeop.List, storeop.Put}
 	return createOnly{storetest.Faulty(store, storetest.FaultyOptions{Script: func(op string, _ objectstore.Path) storetest.Fault {
 		if slices.Contains(allowed, op) {
 			return storetest.Fault{}

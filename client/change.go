@@ -67,33 +67,6 @@ func (c *Client) commits(ctx context.Context, path string, before int64, limit i
 	return commits, err
 }
 
-// Fact is one thing that a commit wrote.
-type Fact struct {
-	Entity    int64
-	Attribute string
-	Value     json.RawMessage
-	Retracted bool
-}
-
-// Transaction is what one commit wrote, fact by fact.
-type Transaction struct {
-	Revision int64
-	Time     time.Time
-	Facts    []Fact
-}
-
-// Transactions returns at most limit (zero: 100) transactions from a revision
-// on, oldest first.
-func (c *Client) Transactions(ctx context.Context, from int64, limit int) (transactions []Transaction, err error) {
-	query := url.Values{}
-	setRevision(query, "from", from)
-	if limit > 0 {
-		query.Set("limit", strconv.Itoa(limit))
-	}
-	err = c.call(ctx, &request{method: http.MethodGet, path: "/v1/transactions", query: query}, &transactions)
-	return transactions, err
-}
-
 // maxEvent bounds the size of one event, in bytes.
 const maxEvent = 16 << 20
 

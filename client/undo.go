@@ -49,12 +49,6 @@ func (c *Client) RestoreDeleted(ctx context.Context, paths ...string) error {
 	return c.post(ctx, "/v1/restore-deleted", map[string]any{"paths": paths}, nil)
 }
 
-// Undo takes back what the commit of a revision did at and beneath a path. It returns
-// StatusConflict if that has changed since, or was taken back already.
-func (c *Client) Undo(ctx context.Context, revision int64, path string) error {
-	return c.post(ctx, "/v1/undo", map[string]any{"revision": revision, "path": path}, nil)
-}
-
 // Undone says what an undo has changed.
 type Undone struct {
 	Commit int64 // the revision that it made, or the last of several
@@ -62,8 +56,9 @@ type Undone struct {
 	Changes []Change
 }
 
-// TakeBack is [Client.Undo] of all commits of the revision's run, and returns what it changed. After conflicts, the
-// error's cause is a history.ConflictError that lists them.
+// TakeBack undoes what the commit of a revision, and all other commits of its run, did at and beneath a path. It returns
+// StatusConflict if that has changed since, or was taken back already. After conflicts, the error's cause is a
+// history.ConflictError that lists them.
 func (c *Client) TakeBack(ctx context.Context, revision int64, path string) (undone Undone, err error) {
 	err = c.post(ctx, "/v1/undo", map[string]any{"revision": revision, "path": path, "run": true, "report": true}, &undone)
 	return undone, err

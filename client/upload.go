@@ -8,25 +8,12 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/stardustdb/stardust"
 )
 
 // tusVersion is the version of the protocol of uploads that can be resumed.
 const tusVersion = "1.0.0"
-
-// Unfinished is an upload that waits for more bytes.
-type Unfinished struct {
-	ID      string    `json:"id"`
-	Path    string    `json:"path"`
-	Size    int64     `json:"size"`    // of the whole, in bytes
-	Offset  int64     `json:"offset"`  // how many bytes are safe
-	Active  bool      `json:"active"`  // bytes are arriving now
-	Expires time.Time `json:"expires"` // when it ends unless more bytes come
-
-	Metadata map[string]string `json:"metadata"` // what its creator sent as Upload-Metadata
-}
 
 // BeginUpload starts a resumable upload of a file of known size and returns its id. The
 // conditions are checked when the upload ends.
@@ -85,10 +72,4 @@ func (c *Client) ContinueUpload(ctx context.Context, id string, from io.ReaderAt
 func (c *Client) CancelUpload(ctx context.Context, id string) error {
 	header := http.Header{"Tus-Resumable": {tusVersion}}
 	return c.call(ctx, &request{method: http.MethodDelete, path: "/v1/uploads/" + url.PathEscape(id), header: header}, nil)
-}
-
-// Uploads returns this client's unfinished uploads, least recently written first.
-func (c *Client) Uploads(ctx context.Context) (list []Unfinished, err error) {
-	err = c.call(ctx, &request{method: http.MethodGet, path: "/v1/uploads"}, &list)
-	return list, err
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/internal/base/system"
+	"github.com/stardustdb/stardust/internal/faultfs"
 	"github.com/stardustdb/stardust/mirror/internal/local"
 	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
@@ -135,7 +136,7 @@ func (m *Mirror) takeDirLater(ctx context.Context, running *loadAttempt, adopt b
 
 // countDiskCalls returns a file system that adds one to count for each call, and for each entry of a listing.
 func countDiskCalls(files vfs.FS, count *atomic.Int64) vfs.FS {
-	return listCountingFS{count: count, FS: vfs.NewFaulty(files, func(vfs.Op, string) error {
+	return listCountingFS{count: count, FS: faultfs.New(files, func(faultfs.Op, string) error {
 		count.Add(1)
 		return nil
 	})}

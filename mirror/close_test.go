@@ -7,8 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/stardustdb/stardust/internal/faultfs"
 	"github.com/stardustdb/stardust/mirror"
-	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -130,7 +130,7 @@ func TestCloseReleasesTheLockEvenWhenTheIndexCannotBeWritten(t *testing.T) {
 		e := newEnv(t, nil)
 		e.open()
 		e.put("a/x", "bytes")
-		e.failOn(vfs.OpCreate, "INDEX", errors.New("boom"))
+		e.failOn(faultfs.OpCreate, "INDEX", errors.New("boom"))
 		var failure *mirror.Local
 		if err := e.m.Close(); !errors.As(err, &failure) {
 			t.Errorf("Close: %v", err)

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/internal/store/retry"
+	"github.com/stardustdb/stardust/internal/store/s3pass"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/mirror/internal/source"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -57,7 +59,7 @@ func (m *Mirror) getConfirmed(ctx context.Context, path objectstore.Path, option
 	}
 	switch {
 	case err != nil:
-		return nil, m.wrapError(objectstore.OpGet, path, err)
+		return nil, m.wrapError(storeop.Get, path, err)
 	case options.Head:
 		return now, nil
 	}
@@ -79,7 +81,7 @@ func (m *Mirror) confirmWithRetries(ctx context.Context, path objectstore.Path, 
 			return nil, err
 		}
 		if err := o.Clock.Sleep(ctx, pause); err != nil {
-			return nil, m.wrapError(objectstore.OpGet, path, err)
+			return nil, m.wrapError(storeop.Get, path, err)
 		}
 	}
 }
@@ -123,7 +125,7 @@ func (m *Mirror) Confirm(ctx context.Context, path objectstore.Path, options *ob
 	options = cmp.Or(options, &objectstore.GetOptions{})
 	e, trust := m.local.Index.Get(path), m.local.Index.TrustOf(path)
 	now, err := m.staleCheckingRemote.Get(ctx, path, &objectstore.GetOptions{
-		Head: true, Version: options.Version, Extensions: objectstore.WithExtension(options.Extensions, objectstore.AskChecksum{}),
+		Head: true, Version: options.Version, Extensions: objectstore.WithExtension(options.Extensions, s3pass.AskChecksum{}),
 	})
 	if err == nil && e != nil && options.Version == "" && hasOutdatedMetadata(path, e, trust, now) {
 		m.tryUpdateMetadata(ctx, path, e, now)

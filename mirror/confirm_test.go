@@ -7,9 +7,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/store/storeop"
+	"github.com/stardustdb/stardust/internal/testing/simfs"
 	"github.com/stardustdb/stardust/internal/testing/storetest"
 	"github.com/stardustdb/stardust/mirror"
-	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"
 )
@@ -29,9 +30,9 @@ func withWatched(t *testing.T, policy mirror.Policy, options mirror.Options, tes
 		w := &watched{T: t, other: memory.New(nil)}
 		remote := storetest.Faulty(w.other, storetest.FaultyOptions{Script: func(op string, _ objectstore.Path) (f storetest.Fault) {
 			switch op {
-			case objectstore.OpHead:
+			case storeop.Head:
 				w.heads.Add(1)
-			case objectstore.OpGet:
+			case storeop.Get:
 				w.gets.Add(1)
 			}
 			if w.failures.Add(-1) >= 0 {
@@ -39,7 +40,7 @@ func withWatched(t *testing.T, policy mirror.Policy, options mirror.Options, tes
 			}
 			return f
 		}})
-		options.VFS, options.WithoutRemoteScan = vfs.NewSimulated(), true
+		options.VFS, options.WithoutRemoteScan = simfs.New(), true
 		var err error
 		if w.m, err = mirror.Open(t.Context(), dir, remote, policy, &options); err != nil {
 			t.Fatal(err)

@@ -13,9 +13,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/faultfs"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/mirror"
-	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -204,7 +204,7 @@ func TestAWriteThatFoundNoSpaceIsNotDownloadedAtOnce(t *testing.T) {
 }
 
 func TestAReadOfADamagedCopyNeedsNeitherRoomNorADescriptor(t *testing.T) {
-	for op, failure := range map[vfs.Op]error{vfs.OpWrite: syscall.ENOSPC, vfs.OpCreate: syscall.EMFILE} {
+	for op, failure := range map[faultfs.Op]error{faultfs.OpWrite: syscall.ENOSPC, faultfs.OpCreate: syscall.EMFILE} {
 		bubble(t, func(e *env) {
 			e.put("a/old", big(100_000))
 			e.failOn(op, ".obj.", failure)
@@ -222,7 +222,7 @@ func TestAReadOfADamagedCopyNeedsNeitherRoomNorADescriptor(t *testing.T) {
 func TestAUsedUpQuotaIsAFullDisk(t *testing.T) {
 	bubble(t, func(e *env) {
 		e.store("a/x", "bytes")
-		e.failOn(vfs.OpWrite, ".obj.", syscall.EDQUOT)
+		e.failOn(faultfs.OpWrite, ".obj.", syscall.EDQUOT)
 		for range 10 {
 			e.wantFull("a/x")
 		}
@@ -238,14 +238,14 @@ func impatient(o *mirror.Options) {
 	o.DiskTimeout, o.StorePieceSums = diskTimeout, true
 }
 
-var diskChanges = []vfs.Op{vfs.OpCreate, vfs.OpWrite, vfs.OpTruncate, vfs.OpFinish, vfs.OpRename, vfs.OpRemove}
+var diskChanges = []faultfs.Op{faultfs.OpCreate, faultfs.OpWrite, faultfs.OpTruncate, faultfs.OpFinish, faultfs.OpRename, faultfs.OpRemove}
 
 // freeze holds the disk's calls of some kinds, from the nth on. After thaw they have their effect.
-func (e *env) freeze(nth int64, ops ...vfs.Op) (stuck *atomic.Int64, thaw func()) {
+func (e *env) freeze(nth int64, ops ...faultfs.Op) (stuck *atomic.Int64, thaw func()) {
 	gate := make(chan struct{})
 	var calls atomic.Int64
 	stuck = new(atomic.Int64)
-	e.onDisk(func(op vfs.Op, _ string) error {
+	e.onDisk(func(op faultfs.Op, _ string) error {
 		if slices.Contains(ops, op) && calls.Add(1) > nth {
 			stuck.Add(1)
 			<-gate
@@ -349,7 +349,7 @@ func TestAReadOfAStalledDiskGoesOnInTheRemoteAndKeepsItsCopy(t *testing.T) {
 				e.put("a/x", data)
 				e.reopen()
 				e.policy.routeReads(mirror.ReadThrough)
-				stuck, thaw := e.freeze(nth, vfs.OpOpen, vfs.OpRead)
+				stuck, thaw := e.freeze(nth, faultfs.OpOpen, faultfs.OpRead)
 				e.within(diskTimeout, func() {
 					for range 3 {
 						got, err := e.read("a/x", &objectstore.GetOptions{Range: objectstore.From(600_000)})
@@ -371,7 +371,7 @@ func TestAReadOfAStalledDiskGoesOnInTheRemoteAndKeepsItsCopy(t *testing.T) {
 
 func TestADiskThatIsAlwaysJustInTimeIsStalledToo(t *testing.T) {
 	bubbleWith(t, sidecarLike, func(e *env) {
-		e.onDisk(func(vfs.Op, string) error {
+		e.onDisk(func(faultfs.Op, string) error {
 			<-time.After(diskTimeout / 2)
 			return nil
 		})
@@ -385,7 +385,7 @@ func TestADownloadThatNobodyWaitsForOutlastsAStall(t *testing.T) {
 	bubbleWith(t, sidecarLike, func(e *env) {
 		data := big(2 << 20)
 		e.store("a/x", data)
-		_, thaw := e.freeze(3, vfs.OpWrite)
+		_, thaw := e.freeze(3, faultfs.OpWrite)
 		e.h.Prefetch("a/x")
 		<-time.After(5 * diskTimeout)
 		thaw()
@@ -403,7 +403,7 @@ func TestALongStallLeavesTheOnlyCallOfTheRemoteToReads(t *testing.T) {
 		e.reopen()
 		data := big(2 << 20)
 		e.store("a/x", data)
-		_, thaw := e.freeze(3, vfs.OpWrite)
+		_, thaw := e.freeze(3, faultfs.OpWrite)
 		e.h.Prefetch("a/x")
 		<-time.After(2 * diskTimeout)
 		ctx, cancel := context.WithTimeout(e.Context(), 10*diskTimeout)
@@ -449,8 +449,8 @@ func TestReadsThatAreAlwaysJustInTimeGoOnInTheRemote(t *testing.T) {
 	bubbleWith(t, sidecarLike, func(e *env) {
 		data := big(4 << 20)
 		e.put("a/x", data)
-		e.onDisk(func(op vfs.Op, name string) error {
-			if op == vfs.OpRead && strings.HasSuffix(name, ".obj") {
+		e.onDisk(func(op faultfs.Op, name string) error {
+			if op == faultfs.OpRead && strings.HasSuffix(name, ".obj") {
 				<-time.After(diskTimeout * 3 / 5)
 			}
 			return nil

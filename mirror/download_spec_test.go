@@ -21,9 +21,9 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/internal/base/crc"
+	"github.com/stardustdb/stardust/internal/faultfs"
 	"github.com/stardustdb/stardust/internal/testing/s3test"
 	"github.com/stardustdb/stardust/mirror"
-	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/s3"
 )
@@ -339,14 +339,14 @@ func TestFetchOfNothingAndOfWhatIsLocalEndsAtOnce(t *testing.T) {
 func TestOpenFailureIsLocalAndNamesThePath(t *testing.T) {
 	bubbleWith(t, unverified, func(e *env) {
 		e.put("a/x", "bytes")
-		e.failOn(vfs.OpOpen, ".x.obj", syscall.EIO)
+		e.failOn(faultfs.OpOpen, ".x.obj", syscall.EIO)
 		e.policy.routeReads(mirror.ReadLocal)
 		_, err := e.read("a/x", nil)
 		var failure *mirror.Local
 		if !errors.As(err, &failure) || failure.Path != "a/x" || !objectstore.IsNonRetryable(err) {
 			t.Errorf("read: %v", err)
 		}
-		e.failOn(vfs.OpRead, ".x.obj", syscall.EIO)
+		e.failOn(faultfs.OpRead, ".x.obj", syscall.EIO)
 		if _, err := e.read("a/x", nil); !errors.As(err, &failure) {
 			t.Errorf("read: %v", err)
 		}

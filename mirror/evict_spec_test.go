@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/faultfs"
 	"github.com/stardustdb/stardust/mirror"
-	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"
 )
@@ -40,7 +40,7 @@ func TestMirrorEvictReturnsWhenTheCopiesAreGone(t *testing.T) {
 func TestEvictionThatCannotRemoveTheFilesSaysSo(t *testing.T) {
 	bubble(t, func(e *env) {
 		e.put("a/x", "bytes")
-		e.failOn(vfs.OpRemove, ".x.obj", syscall.EIO)
+		e.failOn(faultfs.OpRemove, ".x.obj", syscall.EIO)
 		removed, err := e.m.Evict(e.Context(), "a/x")
 		var local *mirror.Local
 		if removed != 0 || !errors.As(err, &local) || !errors.Is(err, syscall.EIO) || strings.Count(err.Error(), "\n") > 0 {
@@ -64,7 +64,7 @@ func TestWhatCouldNotBeRemovedIsRemovedLater(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(e *env) {
 				e.put("a/x", "bytes")
-				e.failOn(vfs.OpRemove, ".x.obj", syscall.EIO)
+				e.failOn(faultfs.OpRemove, ".x.obj", syscall.EIO)
 				if err := e.m.Delete(e.Context(), "a/x"); !errors.Is(err, syscall.EIO) || strings.Count(err.Error(), "\n") > 0 {
 					t.Errorf("delete: %v", err)
 				}
@@ -84,7 +84,7 @@ func TestWhatCouldNeverBeRemovedIsNoCopyAtTheNextStart(t *testing.T) {
 	bubble(t, func(e *env) {
 		e.put("a/x", "bytes")
 		e.reopen()
-		e.failOn(vfs.OpRemove, "", syscall.EPERM)
+		e.failOn(faultfs.OpRemove, "", syscall.EPERM)
 		err := e.m.Delete(e.Context(), "a/x")
 		if !errors.Is(err, syscall.EPERM) {
 			t.Errorf("delete: %v", err)
@@ -97,7 +97,7 @@ func TestWhatCouldNeverBeRemovedIsNoCopyAtTheNextStart(t *testing.T) {
 func TestWhatCouldNotBeRemovedIsNotRemovedOnceItIsACopyAgain(t *testing.T) {
 	bubble(t, func(e *env) {
 		e.put("a/x", "bytes")
-		e.failOn(vfs.OpRemove, ".x.obj", syscall.EIO)
+		e.failOn(faultfs.OpRemove, ".x.obj", syscall.EIO)
 		if _, err := e.m.Evict(e.Context(), "a/x"); err == nil {
 			t.Error("no error")
 		}

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/mirror/internal/download"
 	"github.com/stardustdb/stardust/mirror/internal/local"
 	"github.com/stardustdb/stardust/objectstore"
@@ -210,6 +211,6 @@ func (m *Mirror) awaitBackgroundDownload(ctx context.Context, f *download.Flight
 	case <-f.Done():
 		return f.Err()
 	case <-ctx.Done():
-		return m.wrapError(objectstore.OpGet, f.Path(), ctx.Err())
+		return m.wrapError(storeop.Get, f.Path(), ctx.Err())
 	}
 }

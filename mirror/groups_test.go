@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/testing/simfs"
 	"github.com/stardustdb/stardust/mirror"
-	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"
 )
@@ -52,7 +52,7 @@ func TestAGroupsDownloadsDoNotWaitForThoseOfAnother(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			options := &mirror.Options{VFS: vfs.NewSimulated(), WithoutRemoteScan: true, DownloadConcurrency: slots}
+			options := &mirror.Options{VFS: simfs.New(), WithoutRemoteScan: true, DownloadConcurrency: slots}
 			m, err := mirror.Open(t.Context(), "/mirror", remote, &folderGroups{mirror.KeepAll{WithoutWarming: true}}, options)
 			if err != nil {
 				t.Fatal(err)

@@ -14,10 +14,11 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/stardustdb/stardust/internal/faultfs"
 	"github.com/stardustdb/stardust/internal/store/limit"
 	"github.com/stardustdb/stardust/internal/testing/noise"
+	"github.com/stardustdb/stardust/internal/testing/simfs"
 	"github.com/stardustdb/stardust/mirror"
-	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"
 )
@@ -30,14 +31,14 @@ type env struct {
 	*testing.T
 	remote *hookStore
 	policy *hookPolicy
-	disk   *vfs.Simulated
+	disk   *simfs.FS
 	m      *mirror.Mirror
 	h      mirror.Handle
 	// options are applied at every build.
 	options func(o *mirror.Options)
 
 	faultsMu sync.Mutex
-	faults   func(op vfs.Op, name string) error
+	faults   func(op faultfs.Op, name string) error
 
 	// maxCalls limits the concurrent calls of the remote, unless it is zero.
 	maxCalls int
@@ -63,11 +64,11 @@ func bubbleWith(t *testing.T, options func(o *mirror.Options), test func(e *env)
 func unverified(o *mirror.Options) { o.WithoutVerification = true }
 
 func newEnv(t *testing.T, options func(o *mirror.Options)) *env {
-	return &env{T: t, remote: newHookStore(), policy: &hookPolicy{}, disk: vfs.NewSimulated(), options: options}
+	return &env{T: t, remote: newHookStore(), policy: &hookPolicy{}, disk: simfs.New(), options: options}
 }
 
 func (e *env) build(ctx context.Context) (*mirror.Mirror, error) {
-	faulty := vfs.NewFaulty(e.disk.Program(), func(op vfs.Op, name string) error {
+	faulty := faultfs.New(e.disk.Program(), func(op faultfs.Op, name string) error {
 		e.faultsMu.Lock()
 		hook := e.faults
 		e.faultsMu.Unlock()
@@ -285,7 +286,7 @@ func big(n int) string {
 }
 
 // onDisk calls hook before every disk operation; nil removes the hook.
-func (e *env) onDisk(hook func(op vfs.Op, name string) error) {
+func (e *env) onDisk(hook func(op faultfs.Op, name string) error) {
 	e.faultsMu.Lock()
 	defer e.faultsMu.Unlock()
 	e.faults = hook
@@ -295,8 +296,8 @@ func (e *env) onDisk(hook func(op vfs.Op, name string) error) {
 // called.
 func (e *env) holdRemoval() (release func()) {
 	gate := make(chan struct{})
-	e.onDisk(func(op vfs.Op, _ string) error {
-		if op == vfs.OpRemove {
+	e.onDisk(func(op faultfs.Op, _ string) error {
+		if op == faultfs.OpRemove {
 			<-gate
 		}
 		return nil
@@ -308,8 +309,8 @@ func (e *env) holdRemoval() (release func()) {
 }
 
 // failOn makes op fail on names that contain part.
-func (e *env) failOn(op vfs.Op, part string, err error) {
-	e.onDisk(func(o vfs.Op, name string) error {
+func (e *env) failOn(op faultfs.Op, part string, err error) {
+	e.onDisk(func(o faultfs.Op, name string) error {
 		if o == op && strings.Contains(name, part) {
 			return &fs.PathError{Op: string(op), Path: name, Err: err}
 		}

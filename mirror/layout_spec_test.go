@@ -8,8 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/stardustdb/stardust/internal/faultfs"
 	"github.com/stardustdb/stardust/mirror"
-	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -165,8 +165,8 @@ func TestTwinThatGotAHashedNameKeepsWorkingWhenTheFirstGoes(t *testing.T) {
 func TestMetaIsInPlaceBeforeTheObject(t *testing.T) {
 	bubble(t, func(e *env) {
 		var renames []string
-		e.onDisk(func(op vfs.Op, name string) error {
-			if op == vfs.OpRename && !strings.HasSuffix(name, "INDEX") {
+		e.onDisk(func(op faultfs.Op, name string) error {
+			if op == faultfs.OpRename && !strings.HasSuffix(name, "INDEX") {
 				renames = append(renames, name[strings.LastIndex(name, ".x.obj"):])
 			}
 			return nil
@@ -188,7 +188,7 @@ func TestNoKillLeavesOneVersionsBytesUnderAnothersMetadata(t *testing.T) {
 				etags["first"] = meta.ETag
 			}
 			steps := 0
-			e.onDisk(func(vfs.Op, string) error {
+			e.onDisk(func(faultfs.Op, string) error {
 				steps++
 				if steps == step {
 					e.disk.Kill()
@@ -217,8 +217,8 @@ func TestNoKillLeavesOneVersionsBytesUnderAnothersMetadata(t *testing.T) {
 func TestTemporaryNumbersAreOfTheMirrorNotOfTheProcess(t *testing.T) {
 	names := func() (all []string) {
 		bubble(t, func(e *env) {
-			e.onDisk(func(op vfs.Op, name string) error {
-				if op == vfs.OpCreate && !strings.Contains(name, "INDEX") {
+			e.onDisk(func(op faultfs.Op, name string) error {
+				if op == faultfs.OpCreate && !strings.Contains(name, "INDEX") {
 					all = append(all, name)
 				}
 				return nil

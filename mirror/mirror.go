@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/internal/eviction"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/mirror/internal/download"
 	"github.com/stardustdb/stardust/mirror/internal/draft"
 	"github.com/stardustdb/stardust/mirror/internal/local"
@@ -85,7 +86,7 @@ func (m *Mirror) Handle() Handle { return Handle{m} }
 func (m *Mirror) List(ctx context.Context, options *objectstore.ListOptions) iter.Seq2[objectstore.ObjectMeta, error] {
 	return func(yield func(objectstore.ObjectMeta, error) bool) {
 		if m.closed.Load() {
-			yield(objectstore.ObjectMeta{}, m.wrapError(objectstore.OpList, "", objectstore.ErrClosed))
+			yield(objectstore.ObjectMeta{}, m.wrapError(storeop.List, "", objectstore.ErrClosed))
 			return
 		}
 		for object, err := range m.remote.List(ctx, options) {
@@ -103,7 +104,7 @@ func (m *Mirror) List(ctx context.Context, options *objectstore.ListOptions) ite
 // from the listed version.
 func (m *Mirror) ListWithDelimiter(ctx context.Context, options *objectstore.ListOptions) (*objectstore.ListResult, error) {
 	if m.closed.Load() {
-		return nil, m.wrapError(objectstore.OpList, "", objectstore.ErrClosed)
+		return nil, m.wrapError(storeop.List, "", objectstore.ErrClosed)
 	}
 	result, err := m.remote.ListWithDelimiter(ctx, options)
 	if err == nil {
@@ -114,13 +115,13 @@ func (m *Mirror) ListWithDelimiter(ctx context.Context, options *objectstore.Lis
 
 // Copy always fails with [Unsupported], because copying could overwrite a mirrored path.
 func (m *Mirror) Copy(_ context.Context, from, _ objectstore.Path, _ *objectstore.CopyOptions) error {
-	return m.wrapError(objectstore.OpCopy, from, &Unsupported{objectstore.OpCopy})
+	return m.wrapError(storeop.Copy, from, &Unsupported{storeop.Copy})
 }
 
 // Rename always fails with [Unsupported], because renaming could overwrite a mirrored path, and would leave the
 // source's local copy behind.
 func (m *Mirror) Rename(_ context.Context, from, _ objectstore.Path, _ *objectstore.CopyOptions) error {
-	return m.wrapError(objectstore.OpRename, from, &Unsupported{objectstore.OpRename})
+	return m.wrapError(storeop.Rename, from, &Unsupported{storeop.Rename})
 }
 
 // Tags implements objectstore.TagReader: it asks the remote.
@@ -128,9 +129,9 @@ func (m *Mirror) Tags(ctx context.Context, path objectstore.Path) (map[string]st
 	tagger, ok := m.remote.(objectstore.TagReader)
 	switch {
 	case m.closed.Load():
-		return nil, m.wrapError(objectstore.OpTags, path, objectstore.ErrClosed)
+		return nil, m.wrapError(storeop.Tags, path, objectstore.ErrClosed)
 	case !ok:
-		return nil, m.wrapError(objectstore.OpTags, path, fmt.Errorf("%w: %s has no tags", objectstore.ErrUnsupported, m.remote))
+		return nil, m.wrapError(storeop.Tags, path, fmt.Errorf("%w: %s has no tags", objectstore.ErrUnsupported, m.remote))
 	}
 	return tagger.Tags(ctx, path)
 }
@@ -266,7 +267,7 @@ const LockName = local.LockName
 // format. It returns [Local] if the directory cannot be created or read; but see Options.OpenOnBadDisk.
 func Open(ctx context.Context, dir string, remote objectstore.Store, policy Policy, options *Options) (*Mirror, error) {
 	invalid := func(err error) error {
-		return (&Mirror{name: "mirror in " + dir}).wrapError(objectstore.OpOpen, "", err)
+		return (&Mirror{name: "mirror in " + dir}).wrapError(storeop.Open, "", err)
 	}
 	message := ""
 	switch {

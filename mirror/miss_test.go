@@ -14,10 +14,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/faultfs"
 	"github.com/stardustdb/stardust/internal/store/retry"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/internal/store/throttle"
 	"github.com/stardustdb/stardust/mirror"
-	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -218,7 +219,7 @@ func TestAReaderOfADownloadKeepsItsVersionWhenAWriteOvertakes(t *testing.T) {
 		}
 		defer result.Body.Close()
 		e.remote.setHook(func(_ context.Context, c call) error {
-			if c.op == objectstore.OpGet {
+			if c.op == storeop.Get {
 				<-time.After(time.Second) // so a new GET arrives after the write
 			}
 			return nil
@@ -447,7 +448,7 @@ func TestDownloadsAndTheSizeLimitHoldAtAllTimes(t *testing.T) {
 			}
 		}
 		var most atomic.Int64
-		disk := vfs.NewFaulty(e.disk.Program(), func(vfs.Op, string) error {
+		disk := faultfs.New(e.disk.Program(), func(faultfs.Op, string) error {
 			most.Store(max(most.Load(), e.disk.Used()))
 			return nil
 		})

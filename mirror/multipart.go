@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/mirror/internal/draft"
 	"github.com/stardustdb/stardust/mirror/internal/local"
 	"github.com/stardustdb/stardust/objectstore"
@@ -22,19 +23,19 @@ func (m *Mirror) PutMultipart(ctx context.Context, path objectstore.Path, option
 	if options == nil {
 		options = &objectstore.MultipartOptions{}
 	}
-	leave, err := m.beginCall(objectstore.OpCreateMultipart, path)
+	leave, err := m.beginCall(storeop.CreateMultipart, path)
 	if err != nil {
 		return nil, err
 	}
 	defer leave()
 	route, err := m.multipartRoute(path, options)
 	if err != nil {
-		return nil, m.wrapError(objectstore.OpCreateMultipart, path, err)
+		return nil, m.wrapError(storeop.CreateMultipart, path, err)
 	}
 	var p *localUpload
 	if route == MultipartMirror {
 		if p, err = m.newLocalUpload(ctx, path, options.Attributes); err != nil {
-			return nil, m.wrapError(objectstore.OpCreateMultipart, path, err)
+			return nil, m.wrapError(storeop.CreateMultipart, path, err)
 		}
 	}
 	upload, err := m.remote.PutMultipart(ctx, path, options)
@@ -71,13 +72,13 @@ type mirroredUpload struct {
 }
 
 func (u *mirroredUpload) PutPart(ctx context.Context, number int, body objectstore.Body) error {
-	leave, err := u.m.beginCall(objectstore.OpUploadPart, u.path)
+	leave, err := u.m.beginCall(storeop.UploadPart, u.path)
 	if err != nil {
 		return err
 	}
 	defer leave()
 	if err := objectstore.CheckPartNumber(number); err != nil {
-		return u.m.wrapError(objectstore.OpUploadPart, u.path, err)
+		return u.m.wrapError(storeop.UploadPart, u.path, err)
 	}
 	err = u.local.putPart(ctx, number, body, func(body objectstore.Body) (string, error) {
 		return "", u.remote.PutPart(ctx, number, body)
@@ -97,7 +98,7 @@ func (u *mirroredUpload) Complete(ctx context.Context) (*objectstore.PutResult, 
 }
 
 func (u *mirroredUpload) Abort(ctx context.Context) error {
-	leave, err := u.m.beginCall(objectstore.OpAbortMultipart, u.path)
+	leave, err := u.m.beginCall(storeop.AbortMultipart, u.path)
 	if err != nil {
 		return err
 	}
@@ -114,7 +115,7 @@ func (m *Mirror) handlePartFailure(ctx context.Context, path objectstore.Path, p
 		m.local.ErrorCounts.IOErrors.Add(1)
 		m.abortAfterLocalFailure(ctx, path, p, err, abort)
 	}
-	return m.wrapError(objectstore.OpUploadPart, path, err)
+	return m.wrapError(storeop.UploadPart, path, err)
 }
 
 // abortAfterLocalFailure discards the local files of an upload, and aborts the upload in the remote.
@@ -132,7 +133,7 @@ func (m *Mirror) completeUpload(
 	ctx context.Context, path objectstore.Path, p *localUpload, chosen []objectstore.Part, addsMetadata bool,
 	complete func(context.Context) (*objectstore.PutResult, error), abort func(context.Context) error,
 ) (*objectstore.PutResult, error) {
-	const op = objectstore.OpCompleteMultipart
+	const op = storeop.CompleteMultipart
 	leave, err := m.beginCall(op, path)
 	if err != nil {
 		return nil, err
@@ -240,23 +241,23 @@ func (m *Mirror) CreateMultipart(ctx context.Context, path objectstore.Path, opt
 	if options == nil {
 		options = &objectstore.MultipartOptions{}
 	}
-	store, err := m.multipartStore(objectstore.OpCreateMultipart, path)
+	store, err := m.multipartStore(storeop.CreateMultipart, path)
 	if err != nil {
 		return "", err
 	}
-	leave, err := m.beginCall(objectstore.OpCreateMultipart, path)
+	leave, err := m.beginCall(storeop.CreateMultipart, path)
 	if err != nil {
 		return "", err
 	}
 	defer leave()
 	route, err := m.multipartRoute(path, options)
 	if err != nil {
-		return "", m.wrapError(objectstore.OpCreateMultipart, path, err)
+		return "", m.wrapError(storeop.CreateMultipart, path, err)
 	}
 	var p *localUpload
 	if route == MultipartMirror {
 		if p, err = m.newLocalUpload(ctx, path, options.Attributes); err != nil {
-			return "", m.wrapError(objectstore.OpCreateMultipart, path, err)
+			return "", m.wrapError(storeop.CreateMultipart, path, err)
 		}
 	}
 	id, err := store.CreateMultipart(ctx, path, options)
@@ -278,11 +279,11 @@ func (m *Mirror) HasUpload(path objectstore.Path, id string) bool {
 
 // UploadPart implements objectstore.MultipartStore.
 func (m *Mirror) UploadPart(ctx context.Context, path objectstore.Path, id string, number int, body objectstore.Body) (objectstore.Part, error) {
-	store, err := m.multipartStore(objectstore.OpUploadPart, path)
+	store, err := m.multipartStore(storeop.UploadPart, path)
 	if err != nil {
 		return objectstore.Part{}, err
 	}
-	leave, err := m.beginCall(objectstore.OpUploadPart, path)
+	leave, err := m.beginCall(storeop.UploadPart, path)
 	if err != nil {
 		return objectstore.Part{}, err
 	}
@@ -307,7 +308,7 @@ func (m *Mirror) UploadPart(ctx context.Context, path objectstore.Path, id strin
 // CompleteMultipart implements objectstore.MultipartStore. Parts that an earlier process uploaded are not available
 // locally. In that case the object is downloaded before CompleteMultipart returns.
 func (m *Mirror) CompleteMultipart(ctx context.Context, path objectstore.Path, id string, parts []objectstore.Part, options *objectstore.CompleteOptions) (*objectstore.PutResult, error) {
-	const op = objectstore.OpCompleteMultipart
+	const op = storeop.CompleteMultipart
 	if options == nil {
 		options = &objectstore.CompleteOptions{}
 	}
@@ -346,11 +347,11 @@ func (m *Mirror) CompleteMultipart(ctx context.Context, path objectstore.Path, i
 
 // AbortMultipart implements objectstore.MultipartStore.
 func (m *Mirror) AbortMultipart(ctx context.Context, path objectstore.Path, id string) error {
-	store, err := m.multipartStore(objectstore.OpAbortMultipart, path)
+	store, err := m.multipartStore(storeop.AbortMultipart, path)
 	if err != nil {
 		return err
 	}
-	leave, err := m.beginCall(objectstore.OpAbortMultipart, path)
+	leave, err := m.beginCall(storeop.AbortMultipart, path)
 	if err != nil {
 		return err
 	}
@@ -365,9 +366,9 @@ func (m *Mirror) AbortMultipart(ctx context.Context, path objectstore.Path, id s
 
 // ListParts implements objectstore.MultipartStore: it asks the remote.
 func (m *Mirror) ListParts(ctx context.Context, path objectstore.Path, id string) iter.Seq2[objectstore.Part, error] {
-	store, err := m.multipartStore(objectstore.OpListParts, path)
+	store, err := m.multipartStore(storeop.ListParts, path)
 	if err == nil && m.closed.Load() {
-		err = m.wrapError(objectstore.OpListParts, path, objectstore.ErrClosed)
+		err = m.wrapError(storeop.ListParts, path, objectstore.ErrClosed)
 	}
 	if err != nil {
 		return func(yield func(objectstore.Part, error) bool) { yield(objectstore.Part{}, err) }
@@ -377,9 +378,9 @@ func (m *Mirror) ListParts(ctx context.Context, path objectstore.Path, id string
 
 // ListMultiparts implements objectstore.MultipartStore: it asks the remote.
 func (m *Mirror) ListMultiparts(ctx context.Context, prefix string) iter.Seq2[objectstore.MultipartUpload, error] {
-	store, err := m.multipartStore(objectstore.OpListMultiparts, objectstore.Path(prefix))
+	store, err := m.multipartStore(storeop.ListMultiparts, objectstore.Path(prefix))
 	if err == nil && m.closed.Load() {
-		err = m.wrapError(objectstore.OpListMultiparts, objectstore.Path(prefix), objectstore.ErrClosed)
+		err = m.wrapError(storeop.ListMultiparts, objectstore.Path(prefix), objectstore.ErrClosed)
 	}
 	if err != nil {
 		return func(yield func(objectstore.MultipartUpload, error) bool) {

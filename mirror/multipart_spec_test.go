@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/faultfs"
 	"github.com/stardustdb/stardust/mirror"
-	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -96,7 +96,7 @@ func TestLocalFailureInAPartAbortsTheUpload(t *testing.T) {
 		if err := upload.PutPart(e.Context(), 1, objectstore.Bytes([]byte("1"))); err != nil {
 			t.Fatal(err)
 		}
-		e.failOn(vfs.OpWrite, ".x.obj.", errors.New("boom"))
+		e.failOn(faultfs.OpWrite, ".x.obj.", errors.New("boom"))
 		err = upload.PutPart(e.Context(), 2, objectstore.Bytes([]byte("2")))
 		var failure *mirror.Local
 		if !errors.As(err, &failure) || !objectstore.IsNonRetryable(err) {
@@ -119,7 +119,7 @@ func TestLocalFailureInAPartAbortsTheUpload(t *testing.T) {
 }
 
 func TestLocalFailureInCompleteAbortsTheUpload(t *testing.T) {
-	for name, op := range map[string]vfs.Op{"read": vfs.OpRead, "cut": vfs.OpTruncate, "finish": vfs.OpFinish} {
+	for name, op := range map[string]faultfs.Op{"read": faultfs.OpRead, "cut": faultfs.OpTruncate, "finish": faultfs.OpFinish} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(e *env) {
 				upload, err := e.m.PutMultipart(e.Context(), "a/x", nil)
@@ -149,18 +149,18 @@ func TestLocalFailureInCompleteAbortsTheUpload(t *testing.T) {
 
 func TestLocalFailureAfterCompleteIsWriteCommitted(t *testing.T) {
 	for name, fault := range map[string]struct {
-		op   vfs.Op
+		op   faultfs.Op
 		part string
 	}{
-		"create of the meta": {vfs.OpCreate, ".x.obj.meta"},
-		"finish of the meta": {vfs.OpFinish, ".x.obj.meta"},
-		"rename":             {vfs.OpRename, ".x.obj"},
+		"create of the meta": {faultfs.OpCreate, ".x.obj.meta"},
+		"finish of the meta": {faultfs.OpFinish, ".x.obj.meta"},
+		"rename":             {faultfs.OpRename, ".x.obj"},
 	} {
 		t.Run(name, func(t *testing.T) { testLocalFailureAfterComplete(t, fault.op, fault.part) })
 	}
 }
 
-func testLocalFailureAfterComplete(t *testing.T, op vfs.Op, part string) {
+func testLocalFailureAfterComplete(t *testing.T, op faultfs.Op, part string) {
 	t.Helper()
 	bubble(t, func(e *env) {
 		upload, err := e.m.PutMultipart(e.Context(), "a/x", nil)

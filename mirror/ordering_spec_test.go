@@ -36,7 +36,7 @@ func TestPendingEvictionIsCanceledByAFetch(t *testing.T) {
 		}
 		synctest.Wait()
 		e.wantLocal("a/x", "bytes")
-		if s := e.h.Stats(); s.EvictionsCanceled != 1 || s.EvictionsCancelled != 1 || s.Evictions != 0 || s.Downloads == nil && s.Counters.Downloads != 1 {
+		if s := e.h.Stats(); s.EvictionsCanceled != 1 || s.Evictions != 0 || s.Downloads == nil && s.Counters.Downloads != 1 {
 			t.Errorf("stats: %+v", s)
 		}
 		if n := e.remote.count("get", "a/x"); n != 1 {

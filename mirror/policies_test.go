@@ -7,8 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/stardustdb/stardust/internal/testing/simfs"
 	"github.com/stardustdb/stardust/mirror"
-	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -16,7 +16,7 @@ import (
 func with(t *testing.T, policy mirror.Policy, remote *hookStore, test func(t *testing.T, m *mirror.Mirror)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		disk := vfs.NewSimulated()
+		disk := simfs.New()
 		m, err := mirror.Open(t.Context(), dir, remote, policy, &mirror.Options{VFS: disk, WithoutRemoteScan: true, WriteOnce: true})
 		if err != nil {
 			t.Fatal(err)
@@ -196,7 +196,7 @@ func TestLRUKeepsTheObjectsUsedLastUpToItsLimit(t *testing.T) {
 func TestLRUCountsWhatItFindsAtStartup(t *testing.T) {
 	remote := newHookStore()
 	synctest.Test(t, func(t *testing.T) {
-		disk := vfs.NewSimulated()
+		disk := simfs.New()
 		for round, limit := range []int64{1000, 250} {
 			lru, err := mirror.NewLRU(limit)
 			if err != nil {

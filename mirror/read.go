@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/mirror/internal/download"
 	"github.com/stardustdb/stardust/mirror/internal/draft"
 	"github.com/stardustdb/stardust/mirror/internal/local"
@@ -29,14 +30,14 @@ func (m *Mirror) Get(ctx context.Context, path objectstore.Path, options *object
 		options = &objectstore.GetOptions{}
 	}
 	if m.closed.Load() {
-		return nil, m.wrapError(objectstore.OpGet, path, objectstore.ErrClosed)
+		return nil, m.wrapError(storeop.Get, path, objectstore.ErrClosed)
 	}
 	if err := ctx.Err(); err != nil { // a canceled read fails even if the object is available locally
-		return nil, m.wrapError(objectstore.OpGet, path, err)
+		return nil, m.wrapError(storeop.Get, path, err)
 	}
 	route, err := m.policy.ReadRoute(path, options)
 	if err != nil {
-		return nil, m.wrapError(objectstore.OpGet, path, &PolicyError{path, err})
+		return nil, m.wrapError(storeop.Get, path, &PolicyError{path, err})
 	}
 	switch route {
 	case ReadRemote:
@@ -56,7 +57,7 @@ func (m *Mirror) Get(ctx context.Context, path objectstore.Path, options *object
 		}
 		return m.getReadThrough(ctx, path, options)
 	default:
-		return nil, m.wrapError(objectstore.OpGet, path, &PolicyError{path, fmt.Errorf("%v does not exist", route)})
+		return nil, m.wrapError(storeop.Get, path, &PolicyError{path, fmt.Errorf("%v does not exist", route)})
 	}
 }
 
@@ -67,12 +68,12 @@ func (m *Mirror) getLocal(ctx context.Context, path objectstore.Path, options *o
 	beyondRFC := !m.options.WithoutVerification || m.options.StreamMisses
 	switch {
 	case err != nil:
-		return nil, m.wrapError(objectstore.OpGet, path, err)
+		return nil, m.wrapError(storeop.Get, path, err)
 	case result == nil && beyondRFC && options.Version == "" && (m.staleOrDamagedPaths.has(path) || m.local.Contains(path)):
 		return m.getReadThrough(ctx, path, options)
 	case result == nil:
 		addToCounter(&m.counters.NotLocal, 1)
-		return nil, m.wrapError(objectstore.OpGet, path, &NotLocal{path})
+		return nil, m.wrapError(storeop.Get, path, &NotLocal{path})
 	}
 	addToCounter(&m.counters.Hits, 1)
 	return result, nil
@@ -138,7 +139,7 @@ func (m *Mirror) getRefetched(ctx context.Context, path objectstore.Path, option
 		}
 		result, err := m.serveLocal(ctx, path, options)
 		if err != nil {
-			return nil, m.wrapError(objectstore.OpGet, path, err)
+			return nil, m.wrapError(storeop.Get, path, err)
 		}
 		if result != nil {
 			return result, nil
@@ -148,7 +149,7 @@ func (m *Mirror) getRefetched(ctx context.Context, path objectstore.Path, option
 		}
 	}
 	addToCounter(&m.counters.NotLocal, 1)
-	return nil, m.wrapError(objectstore.OpGet, path, &NotLocal{path})
+	return nil, m.wrapError(storeop.Get, path, &NotLocal{path})
 }
 
 // getReadThrough serves a read that needs no confirmation from the local copy, and first downloads the object if
@@ -174,7 +175,7 @@ func (m *Mirror) getReadThrough(ctx context.Context, path objectstore.Path, opti
 		case local.IsDiskError(err):
 			return m.getBypassingDisk(ctx, path, options, err)
 		case err != nil:
-			return nil, m.wrapError(objectstore.OpGet, path, err)
+			return nil, m.wrapError(storeop.Get, path, err)
 		case result != nil:
 			if try == 0 {
 				addToCounter(&m.counters.Hits, 1)
@@ -233,7 +234,7 @@ func (m *Mirror) awaitDownload(ctx context.Context, f *download.Flight) error {
 		return f.Err()
 	case <-ctx.Done():
 		f.Leave(nil)
-		return m.wrapError(objectstore.OpGet, f.Path(), ctx.Err())
+		return m.wrapError(storeop.Get, f.Path(), ctx.Err())
 	}
 }
 
@@ -253,14 +254,14 @@ func (m *Mirror) getObserved(ctx context.Context, path objectstore.Path, options
 	}
 	data, err := src.ReadAll()
 	if err != nil {
-		return nil, &objectstore.Error{Op: objectstore.OpGet, Store: m.name, Path: string(path), Err: err}
+		return nil, &objectstore.Error{Op: storeop.Get, Store: m.name, Path: string(path), Err: err}
 	}
 	if err := m.observe(ctx, path, data); err != nil {
-		return nil, m.wrapError(objectstore.OpGet, path, err)
+		return nil, m.wrapError(storeop.Get, path, err)
 	}
 	start, end, err := options.Range.Resolve(int64(len(data)))
 	if err != nil {
-		return nil, m.wrapError(objectstore.OpGet, path, err)
+		return nil, m.wrapError(storeop.Get, path, err)
 	}
 	result.Start, result.End = start, end
 	result.Body = memoryBody{bytes.NewReader(data[start:end])}
@@ -295,7 +296,7 @@ func (m *Mirror) getRemote(ctx context.Context, path objectstore.Path) ([]byte, 
 		}
 		if err := m.retry.Wait(ctx, &retries, err); err != nil {
 			if _, ok := errors.AsType[*objectstore.Error](err); !ok {
-				err = &objectstore.Error{Op: objectstore.OpGet, Store: m.name, Path: string(path), Err: err}
+				err = &objectstore.Error{Op: storeop.Get, Store: m.name, Path: string(path), Err: err}
 			}
 			return nil, err
 		}
@@ -399,7 +400,7 @@ func (x *streamedMiss) fromRemote(ctx context.Context) (*objectstore.GetResult, 
 	defer endAnnouncement()
 	answer, err := m.drafts.Get(ctx, x.path, x.options)
 	if err != nil && ctx.Err() != nil {
-		err = m.wrapError(objectstore.OpGet, x.path, ctx.Err())
+		err = m.wrapError(storeop.Get, x.path, ctx.Err())
 	}
 	if err != nil {
 		return nil, err

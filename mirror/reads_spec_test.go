@@ -9,8 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/faultfs"
 	"github.com/stardustdb/stardust/mirror"
-	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -236,7 +236,7 @@ func TestMetadataOfLocalObjectsComesFromMemory(t *testing.T) {
 	bubble(t, func(e *env) {
 		e.store("a/x", "bytes")
 		e.fetch("a/x")
-		e.onDisk(func(op vfs.Op, name string) error {
+		e.onDisk(func(op faultfs.Op, name string) error {
 			t.Errorf("HEAD did %s of %s", op, name)
 			return nil
 		})

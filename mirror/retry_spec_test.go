@@ -11,8 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/faultfs"
 	"github.com/stardustdb/stardust/mirror"
-	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -400,7 +400,7 @@ func TestScanListsOnlyWhatLiesAroundLocalCopies(t *testing.T) {
 }
 
 func TestStartupKeepsWhatItCannotRead(t *testing.T) {
-	for _, op := range []vfs.Op{vfs.OpOpen, vfs.OpRead} {
+	for _, op := range []faultfs.Op{faultfs.OpOpen, faultfs.OpRead} {
 		for _, cause := range []error{syscall.EIO, syscall.ENOMEM, syscall.ESTALE, syscall.ETIMEDOUT, syscall.EMFILE} {
 			synctest.Test(t, func(t *testing.T) {
 				e := newEnv(t, nil)
@@ -438,7 +438,7 @@ func TestAnOpenThatIsGivenUpRemovesNothing(t *testing.T) {
 		if err := e.disk.Remove(dir + "/INDEX"); err != nil {
 			t.Fatal(err)
 		}
-		e.failOn(vfs.OpOpen, ".obj.meta", syscall.EMFILE)
+		e.failOn(faultfs.OpOpen, ".obj.meta", syscall.EMFILE)
 		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 		defer cancel()
 		if _, err := e.build(ctx); !errors.Is(err, context.DeadlineExceeded) {

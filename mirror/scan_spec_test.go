@@ -13,8 +13,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/faultfs"
 	"github.com/stardustdb/stardust/mirror"
-	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -170,7 +170,7 @@ func TestScanReadsTheDiskNotTheMap(t *testing.T) {
 	bubble(t, func(e *env) {
 		e.put("a/x", "bytes")
 		e.put("a/y", "bytes")
-		e.failOn(vfs.OpRemove, ".x.obj", errors.New("boom"))
+		e.failOn(faultfs.OpRemove, ".x.obj", errors.New("boom"))
 		e.h.Evict("a/x") // the map loses track of the files
 		synctest.Wait()
 		e.onDisk(nil)
@@ -187,7 +187,7 @@ func TestScanReadsTheDiskNotTheMap(t *testing.T) {
 func TestScanReadsThePathOfAnUnknownPrefixFromMeta(t *testing.T) {
 	bubble(t, func(e *env) {
 		e.put("only/x", "bytes")
-		e.failOn(vfs.OpRemove, ".x.obj", errors.New("boom"))
+		e.failOn(faultfs.OpRemove, ".x.obj", errors.New("boom"))
 		e.h.Evict("only/x") // the prefix is unknown now
 		synctest.Wait()
 		e.onDisk(nil)
@@ -293,7 +293,7 @@ func TestScanRemovesAStaleCopyThatItCannotReplace(t *testing.T) {
 	bubble(t, func(e *env) {
 		e.put("a/x", "old")
 		e.store("a/x", "new")
-		e.failOn(vfs.OpWrite, ".x.obj.", syscall.ENOSPC)
+		e.failOn(faultfs.OpWrite, ".x.obj.", syscall.ENOSPC)
 		if result, err := e.m.Scan(e.Context()); err != nil || result.Removed != 1 {
 			e.Fatalf("%+v, %v", result, err)
 		}

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/stardustdb/stardust/internal/store/retry"
+	"github.com/stardustdb/stardust/internal/store/s3pass"
 	"github.com/stardustdb/stardust/mirror/internal/local"
 	"github.com/stardustdb/stardust/mirror/internal/order"
 	"github.com/stardustdb/stardust/mirror/internal/source"
@@ -270,7 +271,7 @@ func (m *Mirror) refreshMetadata(ctx context.Context, path objectstore.Path) boo
 	}
 	// A marker file is required: after a crash, no listing would reveal that the old metadata is outdated.
 	isMarkerMissing := m.ensureStaleMarker(path)
-	now, err := m.headOnce(ctx, path, objectstore.WithExtension(objectstore.Extensions{}, objectstore.AskChecksum{}))
+	now, err := m.headOnce(ctx, path, objectstore.WithExtension(objectstore.Extensions{}, s3pass.AskChecksum{}))
 	if err == nil {
 		m.checkImmutableWrite(path, now.Meta.ETag)
 	}

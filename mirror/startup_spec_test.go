@@ -15,7 +15,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/faultfs"
 	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/internal/testing/simfs"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
@@ -39,7 +41,7 @@ func TestOpenValidatesOptionsFirst(t *testing.T) {
 		"idle files -2":     {dir, remote, policy, mirror.Options{MaxIdleFiles: -2}},
 		"retries -3":        {dir, remote, policy, mirror.Options{MaxRetries: -3}},
 	} {
-		c.options.VFS = vfs.NewFaulty(vfs.NewSimulated(), func(op vfs.Op, name string) error {
+		c.options.VFS = faultfs.New(simfs.New(), func(op faultfs.Op, name string) error {
 			t.Errorf("%s of %s before the options were checked", op, name)
 			return nil
 		})
@@ -105,7 +107,7 @@ func TestOpenInADirectoryThatCannotBe(t *testing.T) {
 }
 
 func TestSecondMirrorOfADirectoryIsRefused(t *testing.T) {
-	for name, fs := range map[string]vfs.FS{"os": vfs.OS{}, "simulated": vfs.NewSimulated()} {
+	for name, fs := range map[string]vfs.FS{"os": vfs.OS{}, "simulated": simfs.New()} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			remote := memory.New(nil)
@@ -252,8 +254,8 @@ func TestManyTemporaryFilesGoWithoutDelayingBuild(t *testing.T) {
 		}
 		removed := 0
 		gate := make(chan struct{})
-		e.onDisk(func(op vfs.Op, _ string) error {
-			if op == vfs.OpRemove {
+		e.onDisk(func(op faultfs.Op, _ string) error {
+			if op == faultfs.OpRemove {
 				if removed++; removed > 1000 {
 					<-gate
 				}
@@ -383,7 +385,7 @@ func TestUnreadableMetadataFailsBuildAndIsNotRemoved(t *testing.T) {
 		e.close()
 		_ = e.disk.Remove(dir + "/INDEX")
 		before := e.files()
-		e.failOn(vfs.OpOpen, ".obj.meta", syscall.EACCES)
+		e.failOn(faultfs.OpOpen, ".obj.meta", syscall.EACCES)
 		_, err := e.build(e.Context())
 		var failure *mirror.Local
 		if !errors.As(err, &failure) || !strings.Contains(err.Error(), ".x.obj.meta") {
@@ -543,8 +545,8 @@ func TestIndexThatBecomesUnreadableOnlyCostsTime(t *testing.T) {
 		for good, reads := 0, 1; reads >= good; good++ {
 			e.close()
 			reads = 0
-			e.onDisk(func(op vfs.Op, name string) error {
-				if op == vfs.OpRead && strings.HasSuffix(filepath.ToSlash(name), dir+"/INDEX") {
+			e.onDisk(func(op faultfs.Op, name string) error {
+				if op == faultfs.OpRead && strings.HasSuffix(filepath.ToSlash(name), dir+"/INDEX") {
 					if reads++; reads > good {
 						return syscall.EIO
 					}
@@ -628,7 +630,7 @@ func TestAnUnreadableCopyKeepsItsNameFromAKeyThatDiffersInCase(t *testing.T) {
 		e.put("a/X", "upper")
 		e.close()
 		_ = e.disk.Remove(dir + "/INDEX")
-		e.failOn(vfs.OpOpen, ".X.obj.meta", syscall.EIO)
+		e.failOn(faultfs.OpOpen, ".X.obj.meta", syscall.EIO)
 		e.open()
 		e.onDisk(nil)
 		e.put("a/x", "lower")

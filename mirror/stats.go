@@ -81,11 +81,6 @@ type Counters struct {
 	StaleCopies         int64 `json:"staleCopies" metric:"stale_copies_total" help:"Local copies dropped because an answer showed that others had overwritten or deleted their objects."`
 	StaleEntriesDropped int64 `json:"staleEntriesDropped" metric:"stale_entries_dropped_total" help:"Local copies found missing or cut when read."`
 	ImmutableOverwrites int64 `json:"immutableOverwrites" metric:"immutable_overwrites_total" help:"Objects that were overwritten although their names are declared immutable; reads may have got the old bytes."`
-
-	// EvictionsCancelled equals EvictionsCanceled.
-	//
-	// Deprecated: Use EvictionsCanceled.
-	EvictionsCancelled int64 `json:"evictionsCancelled" metric:"evictions_cancelled_total" help:"Deprecated: use stardust_mirror_evictions_canceled_total."`
 }
 
 // ScanResult describes one remote scan.
@@ -124,6 +119,5 @@ func (c *counters) load() Counters {
 	for i := range from.NumField() {
 		to.Field(i).SetInt(atomic.LoadInt64(from.Field(i).Addr().Interface().(*int64)))
 	}
-	now.EvictionsCancelled = now.EvictionsCanceled
 	return now
 }

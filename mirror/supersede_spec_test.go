@@ -15,10 +15,10 @@ import (
 	"time"
 
 	gateway "github.com/stardustdb/stardust/gateway/s3"
+	"github.com/stardustdb/stardust/internal/faultfs"
 	"github.com/stardustdb/stardust/internal/store/retry"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/mirror"
-	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"
 	"github.com/stardustdb/stardust/objectstore/s3"
@@ -363,8 +363,8 @@ func TestACopyThatAnOverwriteOvertookIsHiddenHoweverLongTheLineIs(t *testing.T) 
 	bubble(t, func(e *env) {
 		e.store("a/x", "old")
 		install := make(chan struct{})
-		e.onDisk(func(op vfs.Op, name string) error {
-			if op == vfs.OpCreate && strings.Contains(name, ".meta") {
+		e.onDisk(func(op faultfs.Op, name string) error {
+			if op == faultfs.OpCreate && strings.Contains(name, ".meta") {
 				<-install
 			}
 			return nil

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/testing/simfs"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
@@ -116,7 +117,7 @@ func TestDamageIsNoticedByEveryReadNotOnlyTheFirst(t *testing.T) {
 }
 
 func TestVerificationHealsWhatAPowerCutLeaves(t *testing.T) {
-	for name, fate := range map[string]vfs.Fate{"zeroed": vfs.Zeroed, "empty": vfs.Empty, "cut": vfs.Cut} {
+	for name, fate := range map[string]simfs.Fate{"zeroed": simfs.Zeroed, "empty": simfs.Empty, "cut": simfs.Cut} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				e := newEnv(t, nil)
@@ -124,11 +125,11 @@ func TestVerificationHealsWhatAPowerCutLeaves(t *testing.T) {
 				data := big(200_000)
 				e.put("a/x", data)
 				e.put("a/empty", "")
-				e.disk.CrashWith(func(name string) vfs.Fate {
+				e.disk.CrashWith(func(name string) simfs.Fate {
 					if e.remote.count("get", "") == 0 && len(name) > 4 && name[len(name)-6:] == ".x.obj" {
 						return fate
 					}
-					return vfs.Kept
+					return simfs.Kept
 				})
 				_ = e.m.Close() // the old process is dead; its errors don't matter
 				e.open()
@@ -137,7 +138,7 @@ func TestVerificationHealsWhatAPowerCutLeaves(t *testing.T) {
 					t.Errorf("read: %v", err)
 				}
 				e.wantLocal("a/empty", "") // a real 0-byte object is kept
-				if s := e.h.Stats(); (fate == vfs.Zeroed) != (s.Heals == 1) {
+				if s := e.h.Stats(); (fate == simfs.Zeroed) != (s.Heals == 1) {
 					t.Errorf("stats: %+v, startup %+v", s.Counters, s.Startup)
 				}
 				e.close()

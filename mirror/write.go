@@ -14,6 +14,8 @@ import (
 	"github.com/stardustdb/stardust/internal/base/clock"
 	"github.com/stardustdb/stardust/internal/base/system"
 	"github.com/stardustdb/stardust/internal/store/retry"
+	"github.com/stardustdb/stardust/internal/store/s3pass"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/mirror/internal/download"
 	"github.com/stardustdb/stardust/mirror/internal/local"
 	"github.com/stardustdb/stardust/mirror/internal/order"
@@ -28,14 +30,14 @@ func (m *Mirror) Put(ctx context.Context, path objectstore.Path, body objectstor
 	if options == nil {
 		options = &objectstore.PutOptions{}
 	}
-	leave, err := m.beginCall(objectstore.OpPut, path)
+	leave, err := m.beginCall(storeop.Put, path)
 	if err != nil {
 		return nil, err
 	}
 	defer leave()
 	route, err := m.policy.PutRoute(path, options)
 	if err != nil {
-		return nil, m.wrapError(objectstore.OpPut, path, &PolicyError{path, err})
+		return nil, m.wrapError(storeop.Put, path, &PolicyError{path, err})
 	}
 	switch route {
 	case WriteRemote:
@@ -47,7 +49,7 @@ func (m *Mirror) Put(ctx context.Context, path objectstore.Path, body objectstor
 	case WriteMirror:
 		return m.putMirrored(ctx, path, body, options)
 	default:
-		return nil, m.wrapError(objectstore.OpPut, path, &PolicyError{path, fmt.Errorf("%v does not exist", route)})
+		return nil, m.wrapError(storeop.Put, path, &PolicyError{path, fmt.Errorf("%v does not exist", route)})
 	}
 }
 
@@ -55,7 +57,7 @@ func (m *Mirror) Put(ctx context.Context, path objectstore.Path, body objectstor
 func (m *Mirror) putObserved(ctx context.Context, path objectstore.Path, body objectstore.Body, options *objectstore.PutOptions) (*objectstore.PutResult, error) {
 	data, err := body.ReadAll()
 	if err != nil {
-		return nil, m.wrapError(objectstore.OpPut, path, err)
+		return nil, m.wrapError(storeop.Put, path, err)
 	}
 	result, err := m.remote.Put(ctx, path, objectstore.Bytes(data), options)
 	m.dropSupersededCopy(ctx, path, result, err)
@@ -63,7 +65,7 @@ func (m *Mirror) putObserved(ctx context.Context, path objectstore.Path, body ob
 		return nil, err
 	}
 	if err := m.observe(ctx, path, data); err != nil {
-		return nil, m.committedError(objectstore.OpPut, path, result, err)
+		return nil, m.committedError(storeop.Put, path, result, err)
 	}
 	return result, nil
 }
@@ -79,7 +81,7 @@ func (m *Mirror) committedError(op string, path objectstore.Path, result *object
 // installs the file once the remote has the object.
 func (m *Mirror) putMirrored(ctx context.Context, path objectstore.Path, body objectstore.Body, options *objectstore.PutOptions) (*objectstore.PutResult, error) {
 	if err := body.Validate(); err != nil {
-		return nil, m.wrapError(objectstore.OpPut, path, err)
+		return nil, m.wrapError(storeop.Put, path, err)
 	}
 	lock, err := m.beginWrite(ctx, path)
 	if errors.Is(err, errPathBusy) {
@@ -88,7 +90,7 @@ func (m *Mirror) putMirrored(ctx context.Context, path objectstore.Path, body ob
 		return result, err
 	}
 	if err != nil {
-		return nil, m.wrapError(objectstore.OpPut, path, err)
+		return nil, m.wrapError(storeop.Put, path, err)
 	}
 	defer lock.release()
 	space := reservation{m: m, path: path}
@@ -98,7 +100,7 @@ func (m *Mirror) putMirrored(ctx context.Context, path objectstore.Path, body ob
 	}
 	s, err := m.local.Stage(ctx, path)
 	if err != nil && !local.IsDiskError(err) {
-		return nil, m.wrapError(objectstore.OpPut, path, err)
+		return nil, m.wrapError(storeop.Put, path, err)
 	}
 	// A failure to create the file is reported after the remote write.
 	tee := &localTee{file: s, sums: local.NewSums(body.Size()), err: err}
@@ -112,7 +114,7 @@ func (m *Mirror) putMirrored(ctx context.Context, path objectstore.Path, body ob
 	})
 	if err != nil {
 		m.afterFailedWrite(ctx, lock, options.Mode, err)
-		return nil, m.wrapError(objectstore.OpPut, path, err)
+		return nil, m.wrapError(storeop.Put, path, err)
 	}
 	m.checkImmutableWrite(path, result.ETag)
 	md := local.Metadata{Size: body.Size(), Attributes: options.Attributes.Clone(), Sums: tee.sums}
@@ -121,7 +123,7 @@ func (m *Mirror) putMirrored(ctx context.Context, path objectstore.Path, body ob
 		return m.finishWrite(ctx, path, s, md, tee.err)
 	})
 	if err != nil {
-		return nil, m.committedError(objectstore.OpPut, path, result, err)
+		return nil, m.committedError(storeop.Put, path, result, err)
 	}
 	return result, nil
 }
@@ -132,7 +134,7 @@ func (m *Mirror) putWithoutCopy(ctx context.Context, lock *writePathLock, body o
 	result, err := m.remote.Put(ctx, lock.path, body, options)
 	if err != nil {
 		m.afterFailedWrite(ctx, lock, options.Mode, err)
-		return nil, m.wrapError(objectstore.OpPut, lock.path, err)
+		return nil, m.wrapError(storeop.Put, lock.path, err)
 	}
 	m.checkImmutableWrite(lock.path, result.ETag)
 	lock.dropCopy(ctx)
@@ -146,7 +148,7 @@ func (m *Mirror) fillWrittenMetadata(ctx context.Context, path objectstore.Path,
 	if !ask && !m.options.DescribeWrites {
 		return
 	}
-	now, err := m.headOnce(ctx, path, objectstore.WithExtension(objectstore.Extensions{}, objectstore.AskChecksum{}))
+	now, err := m.headOnce(ctx, path, objectstore.WithExtension(objectstore.Extensions{}, s3pass.AskChecksum{}))
 	if err == nil && now.Meta.ETag == result.ETag && (now.Meta.Version == result.Version || now.Meta.Version == "" || result.Version == "") {
 		md.Modified, md.Attributes, md.Headers = now.Meta.LastModified, now.Attributes, now.Headers
 	}
@@ -542,7 +544,7 @@ type remoteUpload struct {
 }
 
 func (u *remoteUpload) Complete(ctx context.Context) (*objectstore.PutResult, error) {
-	leave, err := u.m.beginCall(objectstore.OpCompleteMultipart, u.path)
+	leave, err := u.m.beginCall(storeop.CompleteMultipart, u.path)
 	if err != nil {
 		return nil, err
 	}
@@ -560,7 +562,7 @@ const maxBulkDelete = 1000
 // the other, and the remote's error takes precedence over a [Local]. With Options.MaxCopyDelay, Delete does not
 // wait for earlier operations, and waits at most that long for the disk.
 func (m *Mirror) Delete(ctx context.Context, path objectstore.Path) error {
-	leave, err := m.beginCall(objectstore.OpDelete, path)
+	leave, err := m.beginCall(storeop.Delete, path)
 	if err != nil {
 		return err
 	}
@@ -572,7 +574,7 @@ func (m *Mirror) Delete(ctx context.Context, path objectstore.Path) error {
 	}
 	release, err := m.lockPaths(ctx, order.Delete, path)
 	if err != nil {
-		return m.wrapError(objectstore.OpDelete, path, err)
+		return m.wrapError(storeop.Delete, path, err)
 	}
 	defer release()
 	removed := make(chan error, 1)
@@ -584,7 +586,7 @@ func (m *Mirror) Delete(ctx context.Context, path objectstore.Path) error {
 	case err != nil:
 		return err
 	case localErr != nil:
-		return m.wrapError(objectstore.OpDelete, path, localErr)
+		return m.wrapError(storeop.Delete, path, localErr)
 	}
 	return nil
 }
@@ -643,11 +645,11 @@ func (m *Mirror) bulkDelete(ctx context.Context, paths []objectstore.Path) map[o
 	errs := map[objectstore.Path]error{}
 	failAll := func(err error) map[objectstore.Path]error {
 		for _, path := range paths {
-			errs[path] = m.wrapError(objectstore.OpDelete, path, err)
+			errs[path] = m.wrapError(storeop.Delete, path, err)
 		}
 		return errs
 	}
-	leave, err := m.beginCall(objectstore.OpDelete, "")
+	leave, err := m.beginCall(storeop.Delete, "")
 	if err != nil {
 		return failAll(objectstore.ErrClosed)
 	}
@@ -660,7 +662,7 @@ func (m *Mirror) bulkDelete(ctx context.Context, paths []objectstore.Path) map[o
 		defer release()
 		for _, path := range paths {
 			if err := m.discard(path, discardReason{cause: causeOutdated}).err; err != nil {
-				errs[path] = m.wrapError(objectstore.OpDelete, path, err)
+				errs[path] = m.wrapError(storeop.Delete, path, err)
 			}
 		}
 	}
@@ -675,7 +677,7 @@ func (m *Mirror) bulkDelete(ctx context.Context, paths []objectstore.Path) map[o
 		errs[path] = cmp.Or(err, errs[path])
 	}
 	for path := range left {
-		errs[path] = m.wrapError(objectstore.OpDelete, path, errors.New("the remote did not say whether it deleted it"))
+		errs[path] = m.wrapError(storeop.Delete, path, errors.New("the remote did not say whether it deleted it"))
 		m.afterDelete(ctx, path, cmp.Or(ctx.Err(), errs[path]))
 	}
 	return errs

@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/faultfs"
 	"github.com/stardustdb/stardust/mirror"
-	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -126,17 +126,17 @@ func TestConditionsOfWritesPassThroughUnchanged(t *testing.T) {
 func TestLocalFailureOfAPutIsWriteCommitted(t *testing.T) {
 	boom := errors.New("boom")
 	for name, fault := range map[string]struct {
-		op   vfs.Op
+		op   faultfs.Op
 		part string
 	}{
-		"create of the object": {vfs.OpCreate, ".x.obj."},
-		"write of the object":  {vfs.OpWrite, ".x.obj."},
-		"finish":               {vfs.OpFinish, ".x.obj."},
-		"create of the meta":   {vfs.OpCreate, ".obj.meta."},
-		"write of the meta":    {vfs.OpWrite, ".obj.meta."},
-		"finish of the meta":   {vfs.OpFinish, ".obj.meta."},
-		"rename of the meta":   {vfs.OpRename, ".obj.meta"},
-		"rename of the object": {vfs.OpRename, ".x.obj"},
+		"create of the object": {faultfs.OpCreate, ".x.obj."},
+		"write of the object":  {faultfs.OpWrite, ".x.obj."},
+		"finish":               {faultfs.OpFinish, ".x.obj."},
+		"create of the meta":   {faultfs.OpCreate, ".obj.meta."},
+		"write of the meta":    {faultfs.OpWrite, ".obj.meta."},
+		"finish of the meta":   {faultfs.OpFinish, ".obj.meta."},
+		"rename of the meta":   {faultfs.OpRename, ".obj.meta"},
+		"rename of the object": {faultfs.OpRename, ".x.obj"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(e *env) {
@@ -170,7 +170,7 @@ func TestLocalFailureOfAPutIsWriteCommitted(t *testing.T) {
 func TestWriteCommittedDropsAnOlderLocalCopy(t *testing.T) {
 	bubble(t, func(e *env) {
 		e.put("a/x", "old")
-		e.failOn(vfs.OpWrite, ".x.obj.", errors.New("boom"))
+		e.failOn(faultfs.OpWrite, ".x.obj.", errors.New("boom"))
 		if _, err := e.m.Put(e.Context(), "a/x", objectstore.Bytes([]byte("new")), nil); err == nil {
 			t.Fatal("put succeeded")
 		}
@@ -375,7 +375,7 @@ func TestDeletionsRunInParallelAndDoNotAffectEachOther(t *testing.T) {
 			t.Errorf("delete: %v", err)
 		}
 		e.fetch("a/x")
-		e.failOn(vfs.OpRemove, ".x.obj", boom)
+		e.failOn(faultfs.OpRemove, ".x.obj", boom)
 		err := e.m.Delete(e.Context(), "a/x")
 		var failure *mirror.Local
 		if !errors.As(err, &failure) || !errors.Is(err, boom) {
@@ -396,7 +396,7 @@ func TestDeletionsRunInParallelAndDoNotAffectEachOther(t *testing.T) {
 func TestDeleteRemovesAFileThatTheMapHasLostTrackOf(t *testing.T) {
 	bubble(t, func(e *env) {
 		e.put("a/x", "bytes")
-		e.failOn(vfs.OpRemove, ".x.obj", errors.New("boom"))
+		e.failOn(faultfs.OpRemove, ".x.obj", errors.New("boom"))
 		e.h.Evict("a/x")
 		synctest.Wait()
 		e.onDisk(nil)

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stardustdb/stardust/internal/store/probe"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/internal/testing/storetest"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"
@@ -28,13 +30,13 @@ func TestReadAllRefusesShortBodies(t *testing.T) {
 
 func TestProbeFindsCreatesThatAreNotHonored(t *testing.T) {
 	inner := memory.New(nil)
-	if err := objectstore.ProbeCreate(t.Context(), inner, "some/prefix"); err != nil {
+	if err := probe.CreateOnly(t.Context(), inner, "some/prefix"); err != nil {
 		t.Fatal(err)
 	}
 	for name, s := range map[string]objectstore.Store{
 		"ignored": &ignoring{Store: inner}, "checked first, written later": &checking{Store: inner, all: make(chan struct{})},
 	} {
-		err := objectstore.ProbeCreate(t.Context(), s, "")
+		err := probe.CreateOnly(t.Context(), s, "")
 		if !errors.Is(err, objectstore.ErrUnsupported) || !strings.Contains(err.Error(), "racing") {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -42,14 +44,14 @@ func TestProbeFindsCreatesThatAreNotHonored(t *testing.T) {
 	denied := storetest.Faulty(inner, storetest.FaultyOptions{Script: func(string, objectstore.Path) storetest.Fault {
 		return storetest.Fault{Before: objectstore.ErrPermissionDenied}
 	}})
-	if err := objectstore.ProbeCreate(t.Context(), denied, ""); !errors.Is(err, objectstore.ErrPermissionDenied) {
+	if err := probe.CreateOnly(t.Context(), denied, ""); !errors.Is(err, objectstore.ErrPermissionDenied) {
 		t.Error(err)
 	}
 	for fault, want := range map[storetest.Fault]error{{After: io.ErrUnexpectedEOF}: nil, {Before: objectstore.ErrUnsupported}: objectstore.ErrUnsupported} {
 		s := storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, _ objectstore.Path) storetest.Fault {
-			return map[string]storetest.Fault{objectstore.OpPut: fault}[op]
+			return map[string]storetest.Fault{storeop.Put: fault}[op]
 		}})
-		if err := objectstore.ProbeCreate(t.Context(), s, ""); !errors.Is(err, want) || err != nil && strings.Contains(err.Error(), "\n") {
+		if err := probe.CreateOnly(t.Context(), s, ""); !errors.Is(err, want) || err != nil && strings.Contains(err.Error(), "\n") {
 			t.Errorf("%+v: %v", fault, err)
 		}
 	}

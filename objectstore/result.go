@@ -79,7 +79,7 @@ type GetResult struct {
 	Body io.ReadCloser
 	// CRC is the checksum that the store keeps of the whole object, for a caller who
 	// puts the object together from several answers; Body itself fails at its end if it does
-	// not match. It may be nil, and is with a range, and with Head unless [AskChecksum] is given.
+	// not match. It may be nil, and is with a range, and usually with Head.
 	CRC *CRC
 	// Headers are what else an S3 bucket says of the object.
 	Headers S3Headers
@@ -126,7 +126,7 @@ type Part struct {
 	Size   int64 // zero when unknown
 	// LastModified is when the part was uploaded; set by ListParts only.
 	LastModified time.Time
-	// Headers are those of the bucket's answer to a part with [WithS3Part]. The S3 driver names the
+	// Headers are those of the bucket's answer to a part with [WithPart]. The S3 driver names the
 	// checksums among them when it completes the upload.
 	Headers S3Headers
 }

@@ -13,13 +13,13 @@ type S3Forwarder interface {
 	S3Location() (bucket, prefix string)
 	// ForwardS3 sends a request, and returns the answer if its status is 2xx or 304. Requests and
 	// answers name whole keys: it is the caller who keeps them within the prefix. An error has the
-	// usual sentinels, and may have an [S3Error]. It may be called concurrently.
+	// usual sentinels. It may be called concurrently.
 	ForwardS3(ctx context.Context, request *S3Request) (*S3Response, error)
 }
 
 // S3Request is a request of S3's protocol, without its signature.
 type S3Request struct {
-	// Op is the Op constant under which decorators count and limit it.
+	// Op is the operation under which the request is counted and limited, such as "get setting".
 	Op     string
 	Method string
 	Key    Path   // empty for the bucket
@@ -54,42 +54,4 @@ type S3Verbatim struct {
 	OnSHA256Signed func()
 }
 
-type (
-	partKey          struct{}
-	requesterPaysKey struct{}
-)
-
-// WithS3Part returns the context for an UploadPart, which has no options to carry an [S3Verbatim].
-// The S3 driver sends the part with those headers, and sets Part.Headers.
-func WithS3Part(ctx context.Context, verbatim S3Verbatim) context.Context {
-	return context.WithValue(ctx, partKey{}, verbatim)
-}
-
-// S3PartOf returns what [WithS3Part] has put into a context.
-func S3PartOf(ctx context.Context) (S3Verbatim, bool) {
-	verbatim, ok := ctx.Value(partKey{}).(S3Verbatim)
-	return verbatim, ok
-}
-
-// WithRequesterPays returns a context whose calls accept the charges of an S3 bucket with Requester Pays.
-func WithRequesterPays(ctx context.Context) context.Context {
-	return context.WithValue(ctx, requesterPaysKey{}, true)
-}
-
-// RequesterPays reports whether a context comes from [WithRequesterPays].
-func RequesterPays(ctx context.Context) bool { return ctx.Value(requesterPaysKey{}) != nil }
-
-// S3Error is a bucket's refusal of a request, or its 304, as a client of an endpoint in front of it may see it.
-// Refusals that are about the Store's own credentials or configuration have none.
-type S3Error struct {
-	Status        int
-	Code, Message string              // empty after a HEAD, whose answer has no body
-	Header        map[string][]string // by canonical names
-	Err           error
-}
-
-// Error implements error.
-func (e *S3Error) Error() string { return e.Err.Error() }
-
-// Unwrap returns the driver's error.
-func (e *S3Error) Unwrap() error { return e.Err }
+type ()

@@ -21,7 +21,3 @@ func (h S3Headers) All() iter.Seq2[string, string] {
 		}
 	}
 }
-
-// AskChecksum is an extension of a Get with Head. It asks for the checksum of the whole object,
-// which a Get of all its bytes has without asking: see GetResult.CRC and GetResult.Headers.
-type AskChecksum struct{}

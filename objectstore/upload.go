@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"sync"
+
+	"github.com/stardustdb/stardust/internal/store/storeop"
 )
 
 // NewUpload starts a multipart upload on store and returns it as an [Upload].
@@ -18,7 +20,7 @@ func NewUpload(ctx context.Context, store MultipartStore, path Path, options *Mu
 		options = &MultipartOptions{}
 	}
 	if err := options.Mode.Validate(options.UpdateVersion); err != nil {
-		return nil, &Error{Op: OpCreateMultipart, Store: store.String(), Path: string(path), Err: err}
+		return nil, &Error{Op: storeop.CreateMultipart, Store: store.String(), Path: string(path), Err: err}
 	}
 	id, err := store.CreateMultipart(ctx, path, options)
 	if err != nil {
@@ -57,7 +59,7 @@ func (u *upload) turn(number int) chan struct{} {
 
 func (u *upload) PutPart(ctx context.Context, number int, body Body) error {
 	if err := CheckPartNumber(number); err != nil {
-		return u.fail(OpUploadPart, err)
+		return u.fail(storeop.UploadPart, err)
 	}
 	// Of two at once, the store could keep one while the other's ETag is noted.
 	turn := u.turn(number)
@@ -65,7 +67,7 @@ func (u *upload) PutPart(ctx context.Context, number int, body Body) error {
 	case turn <- struct{}{}:
 		defer func() { <-turn }()
 	case <-ctx.Done():
-		return u.fail(OpUploadPart, ctx.Err())
+		return u.fail(storeop.UploadPart, ctx.Err())
 	}
 	part, err := u.store.UploadPart(ctx, u.path, u.id, number, body)
 	if err != nil {

@@ -12,15 +12,15 @@ import (
 	"github.com/google/uuid"
 	"github.com/oklog/ulid/v2"
 
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/internal/testing/need"
-	"github.com/stardustdb/stardust/slatedb"
 )
 
 func TestManifestsOfFixturesDecodeAsExpected(t *testing.T) {
 	for _, f := range fixtures(t) {
 		for _, want := range f.Expected.Manifests {
 			t.Run(fmt.Sprintf("%s/%s/%d", f.Set, f.Name, want.ID), func(t *testing.T) {
-				m, err := slatedb.DecodeManifest(f.read(t, "manifest/"+want.File))
+				m, err := slateformat.DecodeManifest(f.read(t, "manifest/"+want.File))
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -30,7 +30,7 @@ func TestManifestsOfFixturesDecodeAsExpected(t *testing.T) {
 	}
 }
 
-func compareManifest(t *testing.T, m *slatedb.Manifest, want expectedManifest) {
+func compareManifest(t *testing.T, m *slateformat.Manifest, want expectedManifest) {
 	t.Helper()
 	equal(t, "format version", m.FormatVersion, want.FormatVersion)
 	equal(t, "initialized", m.Initialized, want.Initialized)
@@ -75,9 +75,9 @@ func compareManifest(t *testing.T, m *slatedb.Manifest, want expectedManifest) {
 	}
 }
 
-func compareSSTs(t *testing.T, m *slatedb.Manifest, want []expectedSST) {
+func compareSSTs(t *testing.T, m *slateformat.Manifest, want []expectedSST) {
 	t.Helper()
-	found := map[string]*slatedb.SST{}
+	found := map[string]*slateformat.SST{}
 	for view := range m.AllSSTViews() {
 		found[view.SST.ID.String()] = view.SST
 	}
@@ -97,7 +97,7 @@ func compareSSTs(t *testing.T, m *slatedb.Manifest, want []expectedSST) {
 	}
 }
 
-func compareCheckpoint(t *testing.T, c slatedb.Checkpoint, want expectedCheckpoint) {
+func compareCheckpoint(t *testing.T, c slateformat.Checkpoint, want expectedCheckpoint) {
 	t.Helper()
 	equal(t, "checkpoint", c.ID.String(), want.ID)
 	equal(t, "checkpoint's manifest", c.ManifestID, want.ManifestID)
@@ -114,7 +114,7 @@ func TestCompactionsOfFixturesDecodeAsExpected(t *testing.T) {
 	for _, f := range fixtures(t) {
 		for _, want := range f.Expected.Compactions {
 			t.Run(fmt.Sprintf("%s/%s/%d", f.Set, f.Name, want.ID), func(t *testing.T) {
-				cs, err := slatedb.DecodeCompactions(f.read(t, "compactions/"+want.File))
+				cs, err := slateformat.DecodeCompactions(f.read(t, "compactions/"+want.File))
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -141,7 +141,7 @@ func TestCompactionsOfFixturesDecodeAsExpected(t *testing.T) {
 }
 
 func TestViewsOfVersion2HaveIDsAndRangesOfTheirOwn(t *testing.T) {
-	m, err := slatedb.DecodeManifest(fixtureNamed(t, "d-v2", "db").read(t, "manifest/00000000000000000018.manifest"))
+	m, err := slateformat.DecodeManifest(fixtureNamed(t, "d-v2", "db").read(t, "manifest/00000000000000000018.manifest"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -163,7 +163,7 @@ func TestViewsOfVersion2HaveIDsAndRangesOfTheirOwn(t *testing.T) {
 func TestDecodedValuesKeepNothingOfTheInput(t *testing.T) {
 	f := fixtureNamed(t, "a-small", "db")
 	data := f.read(t, "manifest/00000000000000000018.manifest")
-	m, err := slatedb.DecodeManifest(data)
+	m, err := slateformat.DecodeManifest(data)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -174,10 +174,10 @@ func TestDecodedValuesKeepNothingOfTheInput(t *testing.T) {
 func TestUnknownVersionsAreNamed(t *testing.T) {
 	for _, version := range []int{0, 3, 0x1ff, 0xffff} {
 		data := []byte{byte(version >> 8), byte(version), 4, 0, 0, 0}
-		_, manifestErr := slatedb.DecodeManifest(data)
-		_, compactionsErr := slatedb.DecodeCompactions(data)
+		_, manifestErr := slateformat.DecodeManifest(data)
+		_, compactionsErr := slateformat.DecodeCompactions(data)
 		for _, err := range []error{manifestErr, compactionsErr} {
-			if !errors.Is(err, slatedb.ErrUnsupportedVersion) || !strings.Contains(err.Error(), fmt.Sprint(version)) {
+			if !errors.Is(err, slateformat.ErrUnsupportedVersion) || !strings.Contains(err.Error(), fmt.Sprint(version)) {
 				t.Errorf("version %d: %v", version, err)
 			}
 		}
@@ -188,9 +188,9 @@ func TestUnknownVersionsAreNamed(t *testing.T) {
 func decodeFile(file string, data []byte) error {
 	var err error
 	if path.Ext(file) == ".manifest" {
-		_, err = slatedb.DecodeManifest(data)
+		_, err = slateformat.DecodeManifest(data)
 	} else {
-		_, err = slatedb.DecodeCompactions(data)
+		_, err = slateformat.DecodeCompactions(data)
 	}
 	return err
 }
@@ -238,7 +238,7 @@ func requireDecodeError(t testing.TB, err error) {
 	if err == nil {
 		return
 	}
-	bad, ok := errors.AsType[*slatedb.DecodeError](err)
+	bad, ok := errors.AsType[*slateformat.DecodeError](err)
 	if !ok || bad.Object == "" || bad.Err == nil || bad.Offset < 0 {
 		t.Fatalf("not a complete DecodeError: %#v", err)
 	}
@@ -265,7 +265,7 @@ func deref(s *string) string {
 	return *s
 }
 
-func viewSSTs(views []slatedb.SSTView) []string {
+func viewSSTs(views []slateformat.SSTView) []string {
 	var ids []string
 	for _, view := range views {
 		ids = append(ids, view.SST.ID.String())

@@ -1,20 +1,8 @@
-// Package slatedb reads the metadata of SlateDB databases and mirrors their
-// SSTs.
+// Package slatedb has the policies with which a mirror keeps the SSTs of SlateDB databases on the local disk.
 //
-// There are only a few nouns:
-//
-//   - A [Manifest] is one version of a database's state. It references SSTs
-//     through an [SSTView] each, holds [Checkpoint]s on earlier manifests, and
-//     may borrow SSTs from an [ExternalDB].
-//   - A [Compactions] object lists compaction jobs and what they have written.
-//   - A [Name] is the path of an object, taken apart; a [Resolver] finds the
-//     path of an SST.
-//   - A [Policy] tells a mirror which objects of a database to keep local. It
-//     routes by the [CallTag] in a call's options.
+//   - A [Policy] tells a mirror which objects of one database to keep. It routes
+//     each call by the [CallTag] in the call's options.
 //   - A [MultiPolicy] gives a Policy to each database of a [Selection].
 //
-// Objects are decoded by [DecodeManifest] and [DecodeCompactions], which accept
-// hostile bytes, from a schema of the fields that this package uses. The code
-// in internal/slatedb/fb is generated from it ("make generate"). A newer SlateDB's
-// additional fields are ignored.
+// A policy learns which SSTs a database needs from the database's [Manifest].
 package slatedb

@@ -31,13 +31,13 @@ type selection struct {
 // newFootprint takes the footprint of a manifest of the database at root.
 func newFootprint(m *Manifest, root objectstore.Path, owners *owners) *footprint {
 	resolver := m.Resolver(root)
-	home := owners.number(resolver.root)
-	f := &footprint{partial: m.isNewerFormat()}
+	home := owners.number(resolver.DatabaseRoot)
+	f := &footprint{partial: m.IsNewerFormat()}
 	for prefix, tree := range m.Trees() {
-		refs := make([]sstRef, 0, tree.size())
+		refs := make([]sstRef, 0, tree.Size())
 		for view := range tree.SSTViews() {
 			ref := newSSTRef(home, view.SST.ID)
-			if owner, external := resolver.external[view.SST.ID]; external {
+			if owner, external := resolver.External[view.SST.ID]; external {
 				ref.owner = owners.number(owner)
 			}
 			refs = append(refs, ref)

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stardustdb/stardust/slatedb"
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 )
 
 // addFixtures seeds a fuzzer with the metadata of one extension.
@@ -38,7 +38,7 @@ func maxViews(data []byte) int { return len(data)/4 + 16 }
 func FuzzDecodeManifest(f *testing.F) {
 	addFixtures(f, "manifest")
 	f.Fuzz(func(t *testing.T, data []byte) {
-		m, err := slatedb.DecodeManifest(data)
+		m, err := slateformat.DecodeManifest(data)
 		requireDecodeError(t, err)
 		if err != nil {
 			return
@@ -54,19 +54,19 @@ func FuzzDecodeManifest(f *testing.F) {
 		// Whatever was decoded can be used.
 		resolver := m.Resolver("db")
 		for _, id := range m.SSTs() {
-			if _, ok := slatedb.ParseName(resolver.SSTPath(id)); !ok {
+			if _, ok := slateformat.ParseName(resolver.SSTPath(id)); !ok {
 				t.Errorf("path %q is not an SST's", resolver.SSTPath(id))
 			}
 		}
 		m.View()
-		slatedb.Diff(m, m)
+		slateformat.Diff(m, m)
 	})
 }
 
 func FuzzDecodeCompactions(f *testing.F) {
 	addFixtures(f, "compactions")
 	f.Fuzz(func(t *testing.T, data []byte) {
-		cs, err := slatedb.DecodeCompactions(data)
+		cs, err := slateformat.DecodeCompactions(data)
 		requireDecodeError(t, err)
 		if err != nil {
 			return
@@ -97,7 +97,7 @@ func FuzzParseName(f *testing.F) {
 		if !ok {
 			return
 		}
-		if name, ok := slatedb.ParseName(path); ok && name.Path() != path {
+		if name, ok := slateformat.ParseName(path); ok && name.Path() != path {
 			t.Errorf("%q parses as %+v, whose path is %q", path, name, name.Path())
 		}
 	})

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/stardustdb/stardust/slatedb"
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 )
 
 // sstFixtures returns SlateDB's own SSTs, by the names of their files.
@@ -26,7 +26,7 @@ func sstFixtures(t testing.TB) map[string][]byte {
 }
 
 func inspect(data []byte) error {
-	return slatedb.Inspector{}.Inspect(bytes.NewReader(data), int64(len(data)))
+	return slateformat.Inspector{}.Inspect(bytes.NewReader(data), int64(len(data)))
 }
 
 func TestTheInspectorFindsAFlippedBitAnywhereInAnSST(t *testing.T) {
@@ -62,7 +62,7 @@ func (b brokenAt) ReadAt(p []byte, off int64) (int, error) {
 func TestTheInspectorPassesOnTheErrorsOfTheDisk(t *testing.T) {
 	data := sstFixtures(t)["none"]
 	for at := int64(len(data)) - 1; at >= 0; at -= 50 {
-		err := slatedb.Inspector{}.Inspect(brokenAt{bytes.NewReader(data), at}, int64(len(data)))
+		err := slateformat.Inspector{}.Inspect(brokenAt{bytes.NewReader(data), at}, int64(len(data)))
 		if !errors.Is(err, os.ErrPermission) {
 			t.Errorf("byte %d: %v", at, err)
 		}

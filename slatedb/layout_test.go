@@ -5,8 +5,8 @@ import (
 
 	"github.com/oklog/ulid/v2"
 
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/objectstore"
-	"github.com/stardustdb/stardust/slatedb"
 )
 
 func parsedPath(s string) (objectstore.Path, bool) {
@@ -16,16 +16,16 @@ func parsedPath(s string) (objectstore.Path, bool) {
 
 func TestNamesOfObjectsParse(t *testing.T) {
 	id := ulid.MustParse("01M8TRA0DD5VQHK85KPG14R4CH")
-	for path, want := range map[objectstore.Path]slatedb.Name{
-		"db/manifest/00000000000000000042.manifest":       {Root: "db", Kind: slatedb.KindManifest, Number: 42},
-		"manifest/00000000000000000007.manifest":          {Kind: slatedb.KindManifest, Number: 7},
-		"a/b/manifest/18446744073709551615.manifest":      {Root: "a/b", Kind: slatedb.KindManifest, Number: 1<<64 - 1},
-		"db/compactions/00000000000000000001.compactions": {Root: "db", Kind: slatedb.KindCompactions, Number: 1},
-		"db/wal/00000000000000000003.sst":                 {Root: "db", Kind: slatedb.KindWAL, Number: 3},
-		"db/compacted/01M8TRA0DD5VQHK85KPG14R4CH.sst":     {Root: "db", Kind: slatedb.KindCompacted, SST: id},
-		"compacted/01M8TRA0DD5VQHK85KPG14R4CH.sst":        {Kind: slatedb.KindCompacted, SST: id},
+	for path, want := range map[objectstore.Path]slateformat.Name{
+		"db/manifest/00000000000000000042.manifest":       {Root: "db", Kind: slateformat.KindManifest, Number: 42},
+		"manifest/00000000000000000007.manifest":          {Kind: slateformat.KindManifest, Number: 7},
+		"a/b/manifest/18446744073709551615.manifest":      {Root: "a/b", Kind: slateformat.KindManifest, Number: 1<<64 - 1},
+		"db/compactions/00000000000000000001.compactions": {Root: "db", Kind: slateformat.KindCompactions, Number: 1},
+		"db/wal/00000000000000000003.sst":                 {Root: "db", Kind: slateformat.KindWAL, Number: 3},
+		"db/compacted/01M8TRA0DD5VQHK85KPG14R4CH.sst":     {Root: "db", Kind: slateformat.KindCompacted, SST: id},
+		"compacted/01M8TRA0DD5VQHK85KPG14R4CH.sst":        {Kind: slateformat.KindCompacted, SST: id},
 	} {
-		got, ok := slatedb.ParseName(path)
+		got, ok := slateformat.ParseName(path)
 		if !ok || got != want {
 			t.Errorf("ParseName(%q) = %+v, %v; want %+v", path, got, ok, want)
 		}
@@ -52,7 +52,7 @@ func TestOtherNamesDoNotParse(t *testing.T) {
 		"db/compacted/00000000000000000003.sst",          // a WAL's name
 		"db/wal/01M8TRA0DD5VQHK85KPG14R4CH.sst",          // a compacted SST's
 	} {
-		if name, ok := slatedb.ParseName(path); ok {
+		if name, ok := slateformat.ParseName(path); ok {
 			t.Errorf("ParseName(%q) = %+v", path, name)
 		}
 	}
@@ -60,7 +60,7 @@ func TestOtherNamesDoNotParse(t *testing.T) {
 
 func TestExternalSSTsResolveUnderTheirOwner(t *testing.T) {
 	mine, theirs, elsewhere := ulid.ULID{1}, ulid.ULID{2}, ulid.ULID{3}
-	m := &slatedb.Manifest{ExternalDBs: []slatedb.ExternalDB{
+	m := &slateformat.Manifest{ExternalDBs: []slateformat.ExternalDB{
 		{Path: "parent", SSTIDs: []ulid.ULID{theirs}},
 		{Path: "/a//../b c/\x01*/ü", SSTIDs: []ulid.ULID{elsewhere}},
 	}}
@@ -78,9 +78,9 @@ func TestExternalSSTsResolveUnderTheirOwner(t *testing.T) {
 }
 
 func TestARootHasThreeSpellings(t *testing.T) {
-	root := slatedb.RootOf("/my db/bücher~")
+	root := slateformat.RootOf("/my db/bücher~")
 	equal(t, "root", root, "my db/b%C3%BCcher%7E")
-	equal(t, "SST root", slatedb.SSTRoot(root), "my db/b%25C3%25BCcher%257E")
+	equal(t, "SST root", slateformat.SSTRoot(root), "my db/b%25C3%25BCcher%257E")
 	id := ulid.ULID{1}
-	equal(t, "path", (&slatedb.Manifest{}).Resolver(root).SSTPath(id), slatedb.SSTPath(slatedb.SSTRoot(root), id))
+	equal(t, "path", (&slateformat.Manifest{}).Resolver(root).SSTPath(id), slateformat.SSTPath(slateformat.SSTRoot(root), id))
 }

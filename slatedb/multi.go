@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/internal/eviction"
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -119,13 +120,13 @@ func NewMultiPolicy(selection Selection, options *PolicyOptions) (*MultiPolicy, 
 }
 
 func (m *MultiPolicy) addNamed(name objectstore.Path) {
-	roots := possibleRoots(name)
+	roots := slateformat.PossibleRoots(name)
 	d := m.newDatabase(roots[0], &name)
 	d.isNamed = true
 	d.isOpened.Store(true)
 	for _, root := range roots {
-		if m.databases[SSTRoot(root)] == nil {
-			m.databases[SSTRoot(root)] = d
+		if m.databases[slateformat.SSTRoot(root)] == nil {
+			m.databases[slateformat.SSTRoot(root)] = d
 		}
 	}
 }
@@ -134,7 +135,7 @@ func (m *MultiPolicy) addNamed(name objectstore.Path) {
 func (m *MultiPolicy) newDatabase(root objectstore.Path, name *objectstore.Path) *database {
 	options := m.options
 	options.Root, options.Logger = name, options.Logger.With(slog.String("database", string(root)))
-	d := &database{policy: NewPolicy(&options), sstRoot: SSTRoot(root)}
+	d := &database{policy: NewPolicy(&options), sstRoot: slateformat.SSTRoot(root)}
 	d.isLimited = name == nil && m.selection.Limit > 0
 	d.needs.Store(new(map[objectstore.Path]int64))
 	if d.isLimited {
@@ -172,10 +173,10 @@ func (m *MultiPolicy) find(sstRoot objectstore.Path) (owner *database, borrowers
 func (m *MultiPolicy) now() time.Duration { return m.options.Clock.Now().Sub(m.began) }
 
 // use records a call for the named object, and returns its database. It returns nil if that is not selected.
-func (m *MultiPolicy) use(name Name) *database {
-	root, sstRoot, opens := name.Root, name.Root, name.Kind == KindManifest || name.Kind == KindCompactions
+func (m *MultiPolicy) use(name slateformat.Name) *database {
+	root, sstRoot, opens := name.Root, name.Root, name.Kind == slateformat.KindManifest || name.Kind == slateformat.KindCompactions
 	if opens {
-		sstRoot = SSTRoot(root)
+		sstRoot = slateformat.SSTRoot(root)
 	}
 	d, _ := m.find(sstRoot)
 	if d.useIfActive() && (d.isOpened.Load() || !opens) {
@@ -184,7 +185,7 @@ func (m *MultiPolicy) use(name Name) *database {
 	if !opens {
 		root = decodePath(sstRoot)
 	}
-	if d == nil && (!m.selection.matches(root) || SSTRoot(root) != sstRoot) {
+	if d == nil && (!m.selection.matches(root) || slateformat.SSTRoot(root) != sstRoot) {
 		return nil
 	}
 	m.mu.Lock()
@@ -205,7 +206,7 @@ func (d *database) useIfActive() bool {
 
 // activate makes a selected database known and not idle, and starts its polls once it is opened. m.mu is held.
 func (m *MultiPolicy) activate(root objectstore.Path, opens bool) *database {
-	d := m.databases[SSTRoot(root)]
+	d := m.databases[slateformat.SSTRoot(root)]
 	if d == nil {
 		d = m.newDatabase(root, nil)
 		m.databases[d.sstRoot] = d
@@ -242,7 +243,7 @@ func (m *MultiPolicy) isHeld(d *database) bool {
 
 // usePath is use for any path. It counts the metadata of a database that is not selected.
 func (m *MultiPolicy) usePath(path objectstore.Path) *database {
-	name, ok := ParseName(path)
+	name, ok := slateformat.ParseName(path)
 	if !ok {
 		return nil
 	}
@@ -256,8 +257,8 @@ func (m *MultiPolicy) usePath(path objectstore.Path) *database {
 
 // ReadRoute implements mirror.Policy.
 func (m *MultiPolicy) ReadRoute(path objectstore.Path, _ *objectstore.GetOptions) (mirror.ReadRoute, error) {
-	name, ok := ParseName(path)
-	if ok && name.Kind == KindCompacted {
+	name, ok := slateformat.ParseName(path)
+	if ok && name.Kind == slateformat.KindCompacted {
 		return m.routeSSTRead(path, name), nil
 	}
 	d := m.usePath(path)
@@ -269,7 +270,7 @@ func (m *MultiPolicy) ReadRoute(path objectstore.Path, _ *objectstore.GetOptions
 
 // routeSSTRead is ReadRoute for a compacted SST. The read of a shared SST is no call for any database, since it does
 // not show which of them is read.
-func (m *MultiPolicy) routeSSTRead(path objectstore.Path, name Name) mirror.ReadRoute {
+func (m *MultiPolicy) routeSSTRead(path objectstore.Path, name slateformat.Name) mirror.ReadRoute {
 	m.cache.Read(path, 1, 0)
 	owner, borrowers := m.find(name.Root)
 	for _, d := range borrowers {
@@ -301,7 +302,7 @@ func (m *MultiPolicy) routeSSTRead(path objectstore.Path, name Name) mirror.Read
 }
 
 // IsImmutable implements mirror.ImmutableNamer, so that the read of an SST costs no request.
-func (*MultiPolicy) IsImmutable(path objectstore.Path) bool { return IsImmutable(path) }
+func (*MultiPolicy) IsImmutable(path objectstore.Path) bool { return slateformat.IsImmutable(path) }
 
 // PutRoute implements mirror.Policy.
 func (m *MultiPolicy) PutRoute(path objectstore.Path, options *objectstore.PutOptions) (mirror.WriteRoute, error) {

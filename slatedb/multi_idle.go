@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -183,7 +184,7 @@ func (m *MultiPolicy) isGone(ctx context.Context, handle mirror.Handle, d *datab
 		if !handle.Contains(path) {
 			continue
 		}
-		name, _ := ParseName(path)
+		name, _ := slateformat.ParseName(path)
 		if name.Root == d.sstRoot {
 			return false
 		}
@@ -194,8 +195,8 @@ func (m *MultiPolicy) isGone(ctx context.Context, handle mirror.Handle, d *datab
 	}
 	ctx, cancel := context.WithTimeout(ctx, maxTidyInterval) // other databases wait for their turn
 	defer cancel()
-	_, err := firstWithManifest(ctx, handle.ListRemote, []objectstore.Path{d.policy.state.view().root})
-	return errors.Is(err, ErrNoDatabase)
+	_, err := slateformat.FirstWithManifest(ctx, handle.ListRemote, []objectstore.Path{d.policy.state.view().root})
+	return errors.Is(err, slateformat.ErrNoDatabase)
 }
 
 // isRecent reports whether less than Selection.IdleAfter has passed since a time of MultiPolicy.now.
@@ -209,7 +210,7 @@ func (m *MultiPolicy) recordOwnerlessRead(sstRoot objectstore.Path) {
 
 // isRootBeingRead reports whether recordOwnerlessRead was called recently for the root of an SST.
 func (m *MultiPolicy) isRootBeingRead(path objectstore.Path) bool {
-	name, _ := ParseName(path)
+	name, _ := slateformat.ParseName(path)
 	lastRead, ok := m.ownerlessReads.Load(name.Root)
 	return ok && m.isRecent(lastRead.(time.Duration))
 }
@@ -223,9 +224,9 @@ func (m *MultiPolicy) evictOwnerless(handle mirror.Handle) {
 		}
 	}
 	for meta := range handle.Entries() {
-		name, ok := ParseName(meta.Path)
+		name, ok := slateformat.ParseName(meta.Path)
 		owner, _ := m.find(name.Root)
-		if ok && name.Kind == KindCompacted && owner == nil && !m.isRootBeingRead(meta.Path) {
+		if ok && name.Kind == slateformat.KindCompacted && owner == nil && !m.isRootBeingRead(meta.Path) {
 			m.evictUnretained(handle, []objectstore.Path{meta.Path})
 		}
 	}

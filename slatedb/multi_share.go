@@ -3,6 +3,7 @@ package slatedb
 import (
 	"slices"
 
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -16,7 +17,9 @@ import (
 // that let go at once, the later one sees that neither retains the SST.
 
 // retains reports whether the database retains a compacted SST.
-func (d *database) retains(name Name) bool { return d.policy.retains(d.policy.state.view(), name) }
+func (d *database) retains(name slateformat.Name) bool {
+	return d.policy.retains(d.policy.state.view(), name)
+}
 
 // anyUser reports whether holds is true of the owner of an SST root, or of a database that borrows from that root.
 func (m *MultiPolicy) anyUser(sstRoot objectstore.Path, holds func(*database) bool) bool {
@@ -24,7 +27,7 @@ func (m *MultiPolicy) anyUser(sstRoot objectstore.Path, holds func(*database) bo
 	return owner != nil && holds(owner) || slices.ContainsFunc(borrowers, holds)
 }
 
-func (m *MultiPolicy) isRetained(name Name) bool {
+func (m *MultiPolicy) isRetained(name slateformat.Name) bool {
 	return m.anyUser(name.Root, func(d *database) bool { return d.retains(name) })
 }
 
@@ -63,7 +66,7 @@ func (m *MultiPolicy) evictUnretained(handle mirror.Handle, paths []objectstore.
 	m.evicting.Lock()
 	defer m.evicting.Unlock()
 	for _, path := range paths {
-		name, _ := ParseName(path)
+		name, _ := slateformat.ParseName(path)
 		if !m.isRetained(name) {
 			handle.Evict(path)
 		}
@@ -74,12 +77,12 @@ func (m *MultiPolicy) evictUnretained(handle mirror.Handle, paths []objectstore.
 // SSTs without room, so that the mirror downloads nothing for them.
 func (m *MultiPolicy) Retention() *mirror.Retention {
 	return &mirror.Retention{Keeps: func(path objectstore.Path) bool {
-		name, ok := ParseName(path)
+		name, ok := slateformat.ParseName(path)
 		_, hasRoom := m.cache.Lookup(path)
 		isNeeded := func(d *database) bool {
 			return !d.isIdle() && d.retains(name) && (!d.isLimited || hasRoom)
 		}
-		return ok && name.Kind == KindCompacted && m.anyUser(name.Root, isNeeded)
+		return ok && name.Kind == slateformat.KindCompacted && m.anyUser(name.Root, isNeeded)
 	}}
 }
 
@@ -87,7 +90,7 @@ func (m *MultiPolicy) Retention() *mirror.Retention {
 func (m *MultiPolicy) Installed(path objectstore.Path, size int64, handle mirror.Handle) {
 	m.handle.CompareAndSwap(nil, &handle)
 	m.cache.Installed(path, size)
-	name, _ := ParseName(path)
+	name, _ := slateformat.ParseName(path)
 	owner, borrowers := m.find(name.Root)
 	if owner != nil {
 		owner.policy.Installed(path, size, handle)
@@ -100,7 +103,7 @@ func (m *MultiPolicy) Installed(path objectstore.Path, size int64, handle mirror
 // Removed implements mirror.LocalWatcher: an idle database that loses a copy may have been deleted.
 func (m *MultiPolicy) Removed(path objectstore.Path) {
 	m.cache.Removed(path)
-	name, _ := ParseName(path)
+	name, _ := slateformat.ParseName(path)
 	owner, _ := m.find(name.Root)
 	if owner != nil && owner.isIdle() {
 		owner.hasLostCopy.Store(true)

@@ -15,6 +15,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/stardustdb/stardust/internal/eviction"
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -82,7 +83,7 @@ func byLastRead(a, b *database) int { return cmp.Compare(a.lastRead.Load(), b.la
 
 // needOf implements eviction.Config.NeedOf.
 func (m *MultiPolicy) needOf(path objectstore.Path) eviction.Need {
-	name, ok := ParseName(path)
+	name, ok := slateformat.ParseName(path)
 	isExempt := func(d *database) bool {
 		return !d.isLimited && !d.isIdle() && (d.policy.state.view().sstRoot == name.Root || d.retains(name))
 	}
@@ -133,7 +134,7 @@ func (d *database) liveSSTs() map[objectstore.Path]int64 {
 		}
 	}
 	for view := range v.newest.AllSSTViews() {
-		name, info := Name{Root: resolver.Root(view.SST.ID), Kind: KindCompacted, SST: view.SST.ID}, &view.SST.Info
+		name, info := slateformat.Name{Root: resolver.Root(view.SST.ID), Kind: slateformat.KindCompacted, SST: view.SST.ID}, &view.SST.Info
 		if d.policy.retains(v, name) {
 			sizes[name.Path()] = int64(min(info.IndexOffset, maxSSTSection) + min(info.IndexLen, maxSSTSection))
 		}
@@ -175,7 +176,7 @@ func (m *MultiPolicy) recordUse(d *database) {
 
 // recordSharedUse is recordUse for an SST that clones retain. The read does not show which of them is read. If none is
 // in use, the one that was called last is taken for the reader.
-func (m *MultiPolicy) recordSharedUse(name Name) {
+func (m *MultiPolicy) recordSharedUse(name slateformat.Name) {
 	var reader *database
 	m.anyUser(name.Root, func(d *database) (isSettled bool) {
 		if !d.retains(name) {
@@ -188,7 +189,7 @@ func (m *MultiPolicy) recordSharedUse(name Name) {
 		return isSettled
 	})
 	if reader != nil && reader.isIdle() {
-		reader = m.use(Name{Root: reader.sstRoot, Kind: KindCompacted})
+		reader = m.use(slateformat.Name{Root: reader.sstRoot, Kind: slateformat.KindCompacted})
 	}
 	if reader != nil {
 		m.recordUse(reader)

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 )
 
 // DatabaseStatus says what a [MultiPolicy] has seen of one database. If the mirror has the policy's Retention, Err
@@ -40,7 +42,7 @@ func (m *MultiPolicy) downloadErrs() map[*database]error {
 	}
 	errs, failures := map[*database]error{}, handle.Failures()
 	for _, path := range slices.Sorted(maps.Keys(failures)) { // sorted, so that each status names the same SST
-		name, _ := ParseName(path)
+		name, _ := slateformat.ParseName(path)
 		owner, borrowers := m.find(name.Root)
 		for _, d := range append([]*database{owner}, borrowers...) {
 			if d != nil && errs[d] == nil && d.retains(name) {

@@ -6,9 +6,10 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
+	"github.com/stardustdb/stardust/internal/testing/simfs"
 	"github.com/stardustdb/stardust/internal/testing/slatetest"
 	"github.com/stardustdb/stardust/mirror"
-	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/slatedb"
 )
@@ -42,7 +43,7 @@ func warmAll(t *testing.T, remote objectstore.Store, roots ...string) (mirror.Ha
 	if err != nil {
 		t.Fatal(err)
 	}
-	m, err := mirror.Open(t.Context(), "/mirror", remote, policy, &mirror.Options{VFS: vfs.NewSimulated(), WithoutRemoteScan: true})
+	m, err := mirror.Open(t.Context(), "/mirror", remote, policy, &mirror.Options{VFS: simfs.New(), WithoutRemoteScan: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -54,12 +55,14 @@ func TestWarmFindsTheDatabasesOfAPatternAndGoesOnAfterABrokenOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		remote := newRemote()
 		selected := map[string]bool{"tenants/b": true, "tenants/ü": true, "db[1]": true, "tenants/b/below": false, "other": false}
-		sstOf := func(name string) objectstore.Path { return sstPath(string(slatedb.SSTRoot(slatedb.RootOf(name))), 1) }
+		sstOf := func(name string) objectstore.Path {
+			return sstPath(string(slateformat.SSTRoot(slateformat.RootOf(name))), 1)
+		}
 		for name := range selected {
 			putSST(t, remote, sstOf(name))
-			put(t, remote, string(slatedb.ManifestPath(slatedb.RootOf(name), 1)), slatetest.EncodeManifest(l0(1, 1)))
+			put(t, remote, string(slateformat.ManifestPath(slateformat.RootOf(name), 1)), slatetest.EncodeManifest(l0(1, 1)))
 		}
-		put(t, remote, string(slatedb.ManifestPath("tenants/a", 1)), []byte("broken"))
+		put(t, remote, string(slateformat.ManifestPath("tenants/a", 1)), []byte("broken"))
 		handle, err := warmAll(t, remote, "tenants/*", "db[1]")
 		if err == nil || !strings.Contains(err.Error(), "tenants/a/manifest") {
 			t.Errorf("the broken manifest is not named: %v", err)
@@ -69,7 +72,7 @@ func TestWarmFindsTheDatabasesOfAPatternAndGoesOnAfterABrokenOne(t *testing.T) {
 		}
 		for _, roots := range [][]string{{"none/*"}, {"other", "none"}} {
 			_, err := warmAll(t, remote, roots...)
-			if !errors.Is(err, slatedb.ErrNoDatabase) {
+			if !errors.Is(err, slateformat.ErrNoDatabase) {
 				t.Errorf("%q: %v", roots, err)
 			}
 		}
@@ -86,7 +89,7 @@ func TestAnSSTThatIsReadThroughCostsNoRequest(t *testing.T) {
 		for _, policy := range []mirror.Policy{slatedb.NewPolicy(options), many} {
 			remote, sst := newRemote(), sstPath("db", 1)
 			putSST(t, remote, sst)
-			m, err := mirror.Open(t.Context(), "/mirror", remote, policy, &mirror.Options{VFS: vfs.NewSimulated(), WithoutRemoteScan: true})
+			m, err := mirror.Open(t.Context(), "/mirror", remote, policy, &mirror.Options{VFS: simfs.New(), WithoutRemoteScan: true})
 			if err != nil {
 				t.Fatal(err)
 			}

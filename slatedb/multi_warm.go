@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -27,7 +28,7 @@ func (m *MultiPolicy) Warm(ctx context.Context, handle mirror.Handle) error {
 	}
 	roots := append(m.namedRoots(), found...)
 	if len(roots) == 0 {
-		return fmt.Errorf("%w under a root that matches %q", ErrNoDatabase, m.selection.Roots)
+		return fmt.Errorf("%w under a root that matches %q", slateformat.ErrNoDatabase, m.selection.Roots)
 	}
 	return m.warm(ctx, handle, roots)
 }
@@ -55,14 +56,14 @@ func (m *MultiPolicy) listRoots(ctx context.Context, handle mirror.Handle) ([]ob
 			if err != nil {
 				return nil, err
 			}
-			name, ok := ParseName(meta.Path)
-			if ok && name.Kind == KindManifest {
+			name, ok := slateformat.ParseName(meta.Path)
+			if ok && name.Kind == slateformat.KindManifest {
 				roots[name.Root] = true
 			}
 		}
 	}
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(roots)), func(root objectstore.Path) bool {
-		d, _ := m.find(SSTRoot(root))
+		d, _ := m.find(slateformat.SSTRoot(root))
 		return !patterns.matches(root) || d != nil && d.isNamed
 	}), nil
 }

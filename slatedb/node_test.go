@@ -12,9 +12,10 @@ import (
 
 	"github.com/oklog/ulid/v2"
 
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
+	"github.com/stardustdb/stardust/internal/testing/simfs"
 	"github.com/stardustdb/stardust/internal/testing/slatetest"
 	"github.com/stardustdb/stardust/mirror"
-	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"
 	"github.com/stardustdb/stardust/slatedb"
@@ -71,7 +72,7 @@ type node struct {
 // .compactions is up to the policy.
 func newNode(t *testing.T, remote objectstore.Store, policy *slatedb.Policy) *node {
 	t.Helper()
-	m, err := mirror.Open(t.Context(), "/mirror", remote, policy, &mirror.Options{VFS: vfs.NewSimulated(), WithoutRemoteScan: true, MaxRetries: objectstore.NoRetries})
+	m, err := mirror.Open(t.Context(), "/mirror", remote, policy, &mirror.Options{VFS: simfs.New(), WithoutRemoteScan: true, MaxRetries: objectstore.NoRetries})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -95,7 +96,7 @@ func (n *node) read(path objectstore.Path) error {
 }
 
 // readManifest reads manifest id of the database "db".
-func (n *node) readManifest(id uint64) error { return n.read(slatedb.ManifestPath("db", id)) }
+func (n *node) readManifest(id uint64) error { return n.read(slateformat.ManifestPath("db", id)) }
 
 // mustRead fails the test when a manifest of "db" cannot be read.
 func (n *node) mustRead(id uint64) {
@@ -155,7 +156,7 @@ func putSST(t *testing.T, store objectstore.Store, path objectstore.Path) {
 func sstID(number byte) ulid.ULID { return ulid.ULID{1, 15: number} }
 
 // l0 returns a manifest with the SSTs of the given numbers as its L0.
-func l0(id uint64, numbers ...byte) *slatedb.Manifest {
+func l0(id uint64, numbers ...byte) *slateformat.Manifest {
 	var ids []ulid.ULID
 	for _, number := range numbers {
 		ids = append(ids, sstID(number))
@@ -164,17 +165,17 @@ func l0(id uint64, numbers ...byte) *slatedb.Manifest {
 }
 
 // checkpointed adds checkpoints on manifests that do not expire.
-func checkpointed(m *slatedb.Manifest, manifests ...uint64) *slatedb.Manifest {
+func checkpointed(m *slateformat.Manifest, manifests ...uint64) *slateformat.Manifest {
 	for i, id := range manifests {
-		m.Checkpoints = append(m.Checkpoints, slatedb.Checkpoint{ID: [16]byte{byte(i + 1)}, ManifestID: id})
+		m.Checkpoints = append(m.Checkpoints, slateformat.Checkpoint{ID: [16]byte{byte(i + 1)}, ManifestID: id})
 	}
 	return m
 }
 
 // putManifest writes a manifest of "db" to a store.
-func putManifest(t *testing.T, store objectstore.Store, m *slatedb.Manifest) {
+func putManifest(t *testing.T, store objectstore.Store, m *slateformat.Manifest) {
 	t.Helper()
-	put(t, store, string(slatedb.ManifestPath("db", m.ID)), slatetest.EncodeManifest(m))
+	put(t, store, string(slateformat.ManifestPath("db", m.ID)), slatetest.EncodeManifest(m))
 }
 
 // fixedClock is a clock that the test sets.

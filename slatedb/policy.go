@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"sync/atomic"
 
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -32,8 +33,8 @@ type Policy struct {
 	passed  passed
 	// followErr is why the last look for a newer manifest failed; nil if it did not.
 	followErr atomic.Pointer[error]
-	lastRead  atomic.Pointer[Stored] // the manifest that observeLatest has read last, as it was listed
-	doubting  atomic.Bool            // see doubtDatabase
+	lastRead  atomic.Pointer[slateformat.Stored] // the manifest that observeLatest has read last, as it was listed
+	doubting  atomic.Bool                        // see doubtDatabase
 	// foundNoDatabase says that the last look for a newer manifest has found none at all.
 	foundNoDatabase atomic.Bool
 	// evict is called after each change of what is retained, perhaps without paths. It is Handle.Evict, unless
@@ -97,8 +98,8 @@ func (p *Policy) Notice() string { return formatNotice(p.state.view().newest) }
 // Retention returns the SSTs that the policy retains, for mirror.Options.
 func (p *Policy) Retention() *mirror.Retention {
 	return &mirror.Retention{Keeps: func(path objectstore.Path) bool {
-		name, ok := ParseName(path)
-		return ok && name.Kind == KindCompacted && p.retains(p.state.view(), name)
+		name, ok := slateformat.ParseName(path)
+		return ok && name.Kind == slateformat.KindCompacted && p.retains(p.state.view(), name)
 	}}
 }
 
@@ -118,7 +119,7 @@ func (p *Policy) Observe(ctx context.Context, path objectstore.Path, data []byte
 		return nil // not a name that SlateDB gives: it says nothing about the database
 	}
 	observe := p.observeManifest
-	if name.Kind == KindCompactions {
+	if name.Kind == slateformat.KindCompactions {
 		observe = p.observeCompactions
 	}
 	if p.options.PassThrough {

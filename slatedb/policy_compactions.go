@@ -7,6 +7,7 @@ import (
 
 	"github.com/oklog/ulid/v2"
 
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -15,9 +16,9 @@ import (
 // compaction, before the worker learns of it. It retains and evicts nothing.
 // Errors are logged and not returned: they concern only the resumed compaction
 // (RFC 0034, Manifest Processing).
-func (p *Policy) observeCompactions(ctx context.Context, name Name, data []byte, handle mirror.Handle) error {
+func (p *Policy) observeCompactions(ctx context.Context, name slateformat.Name, data []byte, handle mirror.Handle) error {
 	log := p.options.Logger.With(slog.String("path", string(name.Path())))
-	cs, err := decodeCompactionsAt(name.Path(), name.Number, data)
+	cs, err := slateformat.DecodeCompactionsAt(name.Path(), name.Number, data)
 	if err != nil {
 		log.Warn("cannot decode compactions; not warming them", slog.Any("error", err))
 		return nil
@@ -41,7 +42,7 @@ func (p *Policy) observeCompactions(ctx context.Context, name Name, data []byte,
 // outputs collects those outputs of compactions whose segment is selected.
 // Outputs lie under the database's own root.
 func (p *Policy) outputs(root objectstore.Path, ssts iter.Seq2[[]byte, ulid.ULID], selects func(segment []byte) bool) sstSet {
-	home := p.state.owners.number(SSTRoot(root))
+	home := p.state.owners.number(slateformat.SSTRoot(root))
 	var refs []sstRef
 	for segment, id := range ssts {
 		if selects(segment) {
@@ -73,8 +74,8 @@ func (p *Policy) pollCompactions(ctx context.Context, handle mirror.Handle) erro
 type compactionsPoll struct {
 	policy *Policy
 	root   objectstore.Path
-	life   int          // see policyView.lives
-	latest *Compactions // nil before the first
+	life   int                      // see policyView.lives
+	latest *slateformat.Compactions // nil before the first
 }
 
 func (c *compactionsPoll) once(ctx context.Context, handle mirror.Handle) error {
@@ -96,12 +97,12 @@ func (c *compactionsPoll) once(ctx context.Context, handle mirror.Handle) error 
 // read looks for an object newer than the latest. Objects never change, so the
 // listing can start there.
 func (c *compactionsPoll) read(ctx context.Context, handle mirror.Handle) error {
-	from := Name{Root: c.root, Kind: KindCompactions}
+	from := slateformat.Name{Root: c.root, Kind: slateformat.KindCompactions}
 	if c.latest != nil {
 		from.Number = c.latest.ID
 	}
-	var last Stored
-	for stored, err := range listNumbered(ctx, handle.ListRemote, from, c.latest != nil) {
+	var last slateformat.Stored
+	for stored, err := range slateformat.ListNumbered(ctx, handle.ListRemote, from, c.latest != nil) {
 		if err != nil {
 			return err
 		}
@@ -114,7 +115,7 @@ func (c *compactionsPoll) read(ctx context.Context, handle mirror.Handle) error 
 	if err != nil {
 		return err
 	}
-	cs, err := decodeCompactionsAt(last.Meta.Path, last.ID, data)
+	cs, err := slateformat.DecodeCompactionsAt(last.Meta.Path, last.ID, data)
 	if err != nil {
 		return err
 	}

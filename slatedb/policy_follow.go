@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -64,8 +65,8 @@ func (p *Policy) doubtDatabase(ctx context.Context, handle mirror.Handle, own *f
 
 // recordPollResult records for [Policy.Err] how a poll for the newest manifest has ended.
 func (p *Policy) recordPollResult(ctx context.Context, err error) (failed bool) {
-	p.foundNoDatabase.Store(errors.Is(err, ErrNoDatabase))
-	if err == nil || errors.Is(err, ErrNoDatabase) || ctx.Err() != nil {
+	p.foundNoDatabase.Store(errors.Is(err, slateformat.ErrNoDatabase))
+	if err == nil || errors.Is(err, slateformat.ErrNoDatabase) || ctx.Err() != nil {
 		p.followErr.Store(nil)
 		return false
 	}
@@ -92,13 +93,13 @@ func (p *Policy) observeLatest(ctx context.Context, handle mirror.Handle, known 
 	if err := p.resolveRoot(ctx, handle); err != nil {
 		return err
 	}
-	from := Name{Root: p.state.view().root, Kind: KindManifest}
+	from := slateformat.Name{Root: p.state.view().root, Kind: slateformat.KindManifest}
 	follows := !known.newer(1) // there is a known manifest, and the listing begins with it
 	if follows {
 		from.Number = known.newest.ID - 1
 	}
-	var last Stored
-	data, err := latest(ctx, listNumbered(ctx, handle.ListRemote, from, follows), func(stored Stored) ([]byte, error) {
+	var last slateformat.Stored
+	data, err := slateformat.Latest(ctx, slateformat.ListNumbered(ctx, handle.ListRemote, from, follows), func(stored slateformat.Stored) ([]byte, error) {
 		last = stored
 		read := p.lastRead.Load()
 		if !known.newer(last.ID) && read != nil && read.ID == last.ID && read.Meta.ETag == last.Meta.ETag && last.Meta.ETag != "" {
@@ -106,14 +107,14 @@ func (p *Policy) observeLatest(ctx context.Context, handle mirror.Handle, known 
 		}
 		return handle.GetRemote(ctx, last.Meta.Path)
 	})
-	if follows && errors.Is(err, ErrNoDatabase) { // a listing that lags must not cost the copies
-		last = Stored{known.newest.ID, objectstore.ObjectMeta{Path: ManifestPath(from.Root, known.newest.ID)}}
+	if follows && errors.Is(err, slateformat.ErrNoDatabase) { // a listing that lags must not cost the copies
+		last = slateformat.Stored{known.newest.ID, objectstore.ObjectMeta{Path: slateformat.ManifestPath(from.Root, known.newest.ID)}}
 		data, err = handle.GetRemote(ctx, last.Meta.Path)
 	}
 	switch {
 	case errors.Is(err, errUnchanged):
 		return nil
-	case errors.Is(err, ErrNoDatabase):
+	case errors.Is(err, slateformat.ErrNoDatabase):
 		p.state.forgetOrphan(func(gone sstSet) { p.release(handle, gone, false) })
 		return fmt.Errorf("%w under %q", err, string(from.Root))
 	case follows && !known.newer(last.ID) && (errors.Is(err, objectstore.ErrNotFound) || err == nil && sha256.Sum256(data) != known.digest):
@@ -132,8 +133,8 @@ var errUnchanged = errors.New("the manifest is listed as when it was read")
 
 // resolveRoot finds out which of the candidate roots the database has. Without a manifest the root stays unknown.
 func (p *Policy) resolveRoot(ctx context.Context, handle mirror.Handle) error {
-	root, err := firstWithManifest(ctx, handle.ListRemote, p.state.view().candidateRoots)
-	if errors.Is(err, ErrNoDatabase) {
+	root, err := slateformat.FirstWithManifest(ctx, handle.ListRemote, p.state.view().candidateRoots)
+	if errors.Is(err, slateformat.ErrNoDatabase) {
 		return nil
 	}
 	if err == nil {

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/internal/testing/slatetest"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/slatedb"
@@ -16,7 +17,7 @@ func TestAPolicyFollowsADatabaseThatIsMadeLaterAndWrittenElsewhere(t *testing.T)
 	synctest.Test(t, func(t *testing.T) {
 		remote := newRemote()
 		n := newNode(t, remote, slatedb.NewPolicy(&slatedb.PolicyOptions{Root: new(objectstore.Path("db")), FollowInterval: time.Second}))
-		if err := n.policy.Warm(t.Context(), n.Handle()); !errors.Is(err, slatedb.ErrNoDatabase) {
+		if err := n.policy.Warm(t.Context(), n.Handle()); !errors.Is(err, slateformat.ErrNoDatabase) {
 			t.Error(err)
 		}
 		sleepFor(time.Minute)
@@ -28,7 +29,7 @@ func TestAPolicyFollowsADatabaseThatIsMadeLaterAndWrittenElsewhere(t *testing.T)
 		putManifest(t, remote, l0(3, 3))
 		sleepFor(time.Minute)
 		n.requireLocal(map[byte]bool{1: false, 2: false, 3: true})
-		equal(t, "reads of the newest manifest", remote.getsOf(slatedb.ManifestPath("db", 3)), 1)
+		equal(t, "reads of the newest manifest", remote.getsOf(slateformat.ManifestPath("db", 3)), 1)
 	})
 }
 
@@ -42,12 +43,12 @@ func TestWarmNeedsTheRoot(t *testing.T) {
 }
 
 // putVersion3 writes a manifest that calls itself version 3, and has the fields of version 2.
-func putVersion3(t *testing.T, store objectstore.Store, m *slatedb.Manifest) {
+func putVersion3(t *testing.T, store objectstore.Store, m *slateformat.Manifest) {
 	t.Helper()
 	m.FormatVersion = 2
 	data := slatetest.EncodeManifest(m)
 	data[1] = 3
-	put(t, store, string(slatedb.ManifestPath("db", m.ID)), data)
+	put(t, store, string(slateformat.ManifestPath("db", m.ID)), data)
 }
 
 func TestAManifestOfANewerVersionIsUsedWithANoticeAndEvictsNothing(t *testing.T) {
@@ -73,7 +74,7 @@ func TestAManifestOfANewerVersionIsUsedWithANoticeAndEvictsNothing(t *testing.T)
 		synctest.Wait()
 		n.requireLocal(map[byte]bool{2: true, 4: true})
 		equal(t, "notice", n.policy.Notice(), "")
-		if _, err := slatedb.ReadManifest(t.Context(), remote, "db", 2); !errors.Is(err, slatedb.ErrUnsupportedVersion) {
+		if _, err := slateformat.ReadManifest(t.Context(), remote, "db", 2); !errors.Is(err, slateformat.ErrUnsupportedVersion) {
 			t.Errorf("a part of a manifest is given for the whole: %v", err)
 		}
 	})

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -19,9 +20,9 @@ const checkpointReads = 8
 
 // observeManifest processes a manifest that a caller is about to get or has just
 // written. The numbers are the steps of RFC 0034, Manifest Processing.
-func (p *Policy) observeManifest(ctx context.Context, name Name, data []byte, handle mirror.Handle) error {
+func (p *Policy) observeManifest(ctx context.Context, name slateformat.Name, data []byte, handle mirror.Handle) error {
 	// 1. Decode.
-	m, err := decodeManifestAt(name.Path(), name.Number, data, decodeKnownPart)
+	m, err := slateformat.DecodeManifestAt(name.Path(), name.Number, data, slateformat.DecodeKnownPart)
 	if err != nil {
 		return err
 	}
@@ -56,7 +57,7 @@ func (p *Policy) observeManifest(ctx context.Context, name Name, data []byte, ha
 	}
 
 	// 4 to 7. Advance, unless another manifest overtook this one.
-	noticed := p.state.view().newest.isNewerFormat()
+	noticed := p.state.view().newest.IsNewerFormat()
 	advanced, current := p.state.advance(m, sha256.Sum256(data), retained, checkpoints, func(gone sstSet) {
 		p.release(handle, gone, partial)
 	})
@@ -89,11 +90,11 @@ func (p *Policy) release(handle mirror.Handle, gone sstSet, keepCopies bool) {
 
 // formatNotice returns what an operator should know of a manifest's format, or "". m may be nil.
 func formatNotice(m *Manifest) string {
-	if !m.isNewerFormat() {
+	if !m.IsNewerFormat() {
 		return ""
 	}
 	return fmt.Sprintf("the manifest has the format version %d and is read as version %d; an SST's copy stays until the SST is deleted",
-		m.FormatVersion, lastManifestVersion)
+		m.FormatVersion, slateformat.LastManifestVersion)
 }
 
 // warmOlder is step 6: a manifest that is not newer changes nothing and
@@ -160,7 +161,7 @@ func (p *Policy) readCheckpoints(ctx context.Context, root objectstore.Path, m *
 // readCheckpoint reads a checkpoint's manifest. It returns nil when there is
 // none.
 func (p *Policy) readCheckpoint(ctx context.Context, root objectstore.Path, id uint64, handle mirror.Handle) (*footprint, error) {
-	path := ManifestPath(root, id)
+	path := slateformat.ManifestPath(root, id)
 	data, err := handle.GetRemote(ctx, path)
 	if errors.Is(err, objectstore.ErrNotFound) {
 		p.options.Logger.Warn("the manifest of an active checkpoint does not exist; its SSTs are not retained",
@@ -170,7 +171,7 @@ func (p *Policy) readCheckpoint(ctx context.Context, root objectstore.Path, id u
 	if err != nil {
 		return nil, err
 	}
-	m, err := decodeManifestAt(path, id, data, decodeKnownPart)
+	m, err := slateformat.DecodeManifestAt(path, id, data, slateformat.DecodeKnownPart)
 	if err != nil {
 		return nil, err
 	}

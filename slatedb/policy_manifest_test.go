@@ -10,6 +10,7 @@ import (
 
 	"github.com/oklog/ulid/v2"
 
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/internal/testing/slatetest"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
@@ -53,11 +54,11 @@ func TestEveryTreeOfAManifestIsWarmed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		remote := newRemote()
 		putSSTs(t, remote, 1, 2, 3, 4)
-		view := func(n byte) []slatedb.SSTView { return l0(0, n).Root.L0 }
+		view := func(n byte) []slateformat.SSTView { return l0(0, n).Root.L0 }
 		m := l0(1, 1)
 		m.FormatVersion = 2
-		m.Root.SortedRuns = []slatedb.SortedRun{{ID: 1, SSTs: view(2)}}
-		m.Segments = []slatedb.Segment{{Prefix: []byte("s"), Tree: slatedb.Tree{L0: view(3), SortedRuns: []slatedb.SortedRun{{SSTs: view(4)}}}}}
+		m.Root.SortedRuns = []slateformat.SortedRun{{ID: 1, SSTs: view(2)}}
+		m.Segments = []slateformat.Segment{{Prefix: []byte("s"), Tree: slateformat.Tree{L0: view(3), SortedRuns: []slateformat.SortedRun{{SSTs: view(4)}}}}}
 		putManifest(t, remote, m)
 		n := newNode(t, remote, plainPolicy())
 		n.mustRead(1)
@@ -72,7 +73,7 @@ func TestExternalSSTsComeFromTheirOwner(t *testing.T) {
 		theirs := sstPath("parent/db", 2)
 		putSST(t, remote, theirs)
 		m := l0(1, 1, 2)
-		m.ExternalDBs = []slatedb.ExternalDB{{Path: "parent/db", SSTIDs: []ulid.ULID{sstID(2), sstID(3)}}}
+		m.ExternalDBs = []slateformat.ExternalDB{{Path: "parent/db", SSTIDs: []ulid.ULID{sstID(2), sstID(3)}}}
 		putManifest(t, remote, m)
 		n := newNode(t, remote, plainPolicy())
 		n.mustRead(1)
@@ -154,7 +155,7 @@ func TestAnExpiredCheckpointRetainsNothing(t *testing.T) {
 		putSSTs(t, remote, 1, 2)
 		n := newNode(t, remote, slatedb.NewPolicy(&slatedb.PolicyOptions{WithoutCompactionsPoll: true, Clock: clock}))
 		putManifest(t, n, l0(1, 1))
-		with := func(id uint64) *slatedb.Manifest {
+		with := func(id uint64) *slateformat.Manifest {
 			m := checkpointed(l0(id, 2), 1)
 			m.Checkpoints[0].ExpireTime = time.Unix(2000, 0)
 			return m
@@ -176,7 +177,7 @@ func TestCheckpointManifestsAreReadOnceAndForgottenWithTheCheckpoint(t *testing.
 		putSSTs(t, remote, 1, 2)
 		putManifest(t, remote, l0(1, 1))
 		n := newNode(t, remote, plainPolicy())
-		checkpoint := slatedb.ManifestPath("db", 1)
+		checkpoint := slateformat.ManifestPath("db", 1)
 		for id := uint64(2); id < 5; id++ {
 			putManifest(t, n, checkpointed(l0(id, 2), 1, 1)) // two on one manifest
 		}
@@ -198,7 +199,7 @@ func TestACheckpointOfTheManifestItselfNeedsNoRead(t *testing.T) {
 		putManifest(t, n, checkpointed(l0(2, 2), 1))
 		synctest.Wait()
 		n.requireLocal(map[byte]bool{1: true, 2: true})
-		equal(t, "reads", remote.getsOf(slatedb.ManifestPath("db", 1)), 0)
+		equal(t, "reads", remote.getsOf(slateformat.ManifestPath("db", 1)), 0)
 	})
 }
 
@@ -219,7 +220,7 @@ func TestACheckpointManifestThatCannotBeReadIsAnError(t *testing.T) {
 		putSSTs(t, remote, 1, 2)
 		putManifest(t, remote, l0(1, 1))
 		putManifest(t, remote, checkpointed(l0(2, 2), 1))
-		checkpoint := slatedb.ManifestPath("db", 1)
+		checkpoint := slateformat.ManifestPath("db", 1)
 		remote.intercept(func(_ context.Context, path objectstore.Path) error {
 			if path == checkpoint {
 				return errRemote
@@ -236,9 +237,9 @@ func TestACheckpointManifestThatCannotBeReadIsAnError(t *testing.T) {
 		n.mustRead(2)
 		n.requireLocal(map[byte]bool{2: true})
 
-		put(t, remote, string(slatedb.ManifestPath("db", 3)), []byte("\x00\x01"))
+		put(t, remote, string(slateformat.ManifestPath("db", 3)), []byte("\x00\x01"))
 		putManifest(t, remote, checkpointed(l0(4, 2), 3))
-		_, isDecode := errors.AsType[*slatedb.DecodeError](n.readManifest(4))
+		_, isDecode := errors.AsType[*slateformat.DecodeError](n.readManifest(4))
 		equal(t, "damaged checkpoint manifest is a DecodeError", isDecode, true)
 	})
 }
@@ -252,7 +253,7 @@ func TestTheLockIsNotHeldWhileACheckpointIsRead(t *testing.T) {
 		putManifest(t, remote, l0(3, 3, 4))
 		release := make(chan struct{})
 		remote.intercept(func(_ context.Context, path objectstore.Path) error {
-			if path == slatedb.ManifestPath("db", 1) {
+			if path == slateformat.ManifestPath("db", 1) {
 				<-release
 			}
 			return nil
@@ -347,7 +348,7 @@ func TestAFailedDownloadAfterAWriteSaysThatItWasCommitted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		remote := newRemote()
 		n := newNode(t, remote, plainPolicy())
-		path := slatedb.ManifestPath("db", 1)
+		path := slateformat.ManifestPath("db", 1)
 		_, err := n.Put(t.Context(), path, objectstore.Bytes(slatetest.EncodeManifest(l0(1, 1))), nil)
 		if committed, ok := errors.AsType[*mirror.WriteCommitted](err); !ok || committed.Path != path {
 			t.Error(err)
@@ -363,13 +364,13 @@ func TestAManifestThatCannotBeDecodedIsRefused(t *testing.T) {
 		remote := newRemote()
 		n := newNode(t, remote, plainPolicy())
 		for id, data := range []string{"", "\x00", "\x00\x01", "\x00\x02junk", "\x00\x03junk"} {
-			put(t, remote, string(slatedb.ManifestPath("db", uint64(id))), []byte(data))
+			put(t, remote, string(slateformat.ManifestPath("db", uint64(id))), []byte(data))
 			err := n.readManifest(uint64(id))
-			if bad, ok := errors.AsType[*slatedb.DecodeError](err); !ok || bad.Object != "manifest" {
+			if bad, ok := errors.AsType[*slateformat.DecodeError](err); !ok || bad.Object != "manifest" {
 				t.Errorf("%q: %v", data, err)
 			}
 		}
-		if err := n.readManifest(4); !errors.Is(err, slatedb.ErrUnsupportedVersion) {
+		if err := n.readManifest(4); !errors.Is(err, slateformat.ErrUnsupportedVersion) {
 			t.Error(err)
 		}
 		equal(t, "newest manifest", n.policy.Status().ManifestID, 0)
@@ -388,25 +389,25 @@ func TestTheFileNameIsTheManifestsID(t *testing.T) {
 
 func TestTheFirstObjectReadRecordsTheRoot(t *testing.T) {
 	for name, first := range map[string]objectstore.Path{
-		"manifest": slatedb.ManifestPath("db", 1), "compactions": slatedb.CompactionsPath("db", 1),
+		"manifest": slateformat.ManifestPath("db", 1), "compactions": slateformat.CompactionsPath("db", 1),
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				remote := newRemote()
 				for _, root := range []objectstore.Path{"db", "other"} {
-					put(t, remote, string(slatedb.ManifestPath(root, 1)), slatetest.EncodeManifest(l0(1)))
-					put(t, remote, string(slatedb.CompactionsPath(root, 1)), slatetest.EncodeCompactions(&slatedb.Compactions{FormatVersion: 1}))
+					put(t, remote, string(slateformat.ManifestPath(root, 1)), slatetest.EncodeManifest(l0(1)))
+					put(t, remote, string(slateformat.CompactionsPath(root, 1)), slatetest.EncodeCompactions(&slateformat.Compactions{FormatVersion: 1}))
 				}
 				n := newNode(t, remote, plainPolicy())
 				// A missing object does not establish a root.
-				if err := n.read(slatedb.ManifestPath("typo", 1)); !errors.Is(err, objectstore.ErrNotFound) {
+				if err := n.read(slateformat.ManifestPath("typo", 1)); !errors.Is(err, objectstore.ErrNotFound) {
 					t.Fatal(err)
 				}
 				if err := n.read(first); err != nil {
 					t.Fatal(err)
 				}
 				equal(t, "root", n.policy.Status().Root, "db")
-				for _, path := range []objectstore.Path{slatedb.ManifestPath("other", 1), slatedb.CompactionsPath("other", 1)} {
+				for _, path := range []objectstore.Path{slateformat.ManifestPath("other", 1), slateformat.CompactionsPath("other", 1)} {
 					err := n.read(path)
 					if _, ok := errors.AsType[*mirror.PolicyError](err); !ok || !errors.Is(err, slatedb.ErrOtherRoot) {
 						t.Errorf("read %q: %v", path, err)
@@ -415,7 +416,7 @@ func TestTheFirstObjectReadRecordsTheRoot(t *testing.T) {
 						t.Errorf("put %q: %v", path, err)
 					}
 				}
-				data, _, err := objectstore.ReadAll(t.Context(), remote, slatedb.ManifestPath("other", 1))
+				data, _, err := objectstore.ReadAll(t.Context(), remote, slateformat.ManifestPath("other", 1))
 				if err != nil || len(data) == 0 {
 					t.Errorf("the refused put changed the remote: %q, %v", data, err)
 				}
@@ -447,11 +448,11 @@ func TestFixturesAreServedLocallyFromEveryManifest(t *testing.T) {
 				n := newNode(t, remote, slatedb.NewPolicy(&slatedb.PolicyOptions{WithoutCompactionsPoll: true, Clock: clock}))
 				// Some of the oldest manifests' SSTs were collected since.
 				for _, want := range f.Expected.Manifests {
-					path := slatedb.ManifestPath(f.Root(), want.ID)
+					path := slateformat.ManifestPath(f.Root(), want.ID)
 					if err := n.read(path); err != nil {
 						t.Fatal(err)
 					}
-					m, err := slatedb.ReadManifest(t.Context(), remote, f.Root(), want.ID)
+					m, err := slateformat.ReadManifest(t.Context(), remote, f.Root(), want.ID)
 					if err != nil {
 						t.Fatal(err)
 					}

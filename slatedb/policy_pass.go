@@ -7,6 +7,8 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
+
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 )
 
 // passed is what PolicyOptions.PassThrough has let pass. It may be used concurrently.
@@ -43,7 +45,7 @@ func (p *Policy) refuse(reason error) error {
 }
 
 // observeOrPass runs observe for no longer than ManifestWait, and keeps its error from the caller.
-func (p *Policy) observeOrPass(ctx context.Context, name Name, observe func(context.Context) error) error {
+func (p *Policy) observeOrPass(ctx context.Context, name slateformat.Name, observe func(context.Context) error) error {
 	bounded, cancel := context.WithCancel(ctx)
 	var timer sync.WaitGroup
 	timer.Go(func() {
@@ -54,7 +56,7 @@ func (p *Policy) observeOrPass(ctx context.Context, name Name, observe func(cont
 	late := bounded.Err() != nil
 	cancel()
 	timer.Wait()
-	if err == nil || name.Kind != KindManifest || ctx.Err() != nil {
+	if err == nil || name.Kind != slateformat.KindManifest || ctx.Err() != nil {
 		return ctx.Err()
 	}
 	if late && errors.Is(err, context.Canceled) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -20,17 +21,17 @@ var (
 // isMetadata reports whether a path ends like a manifest or compactions object.
 func isMetadata(path objectstore.Path) bool {
 	s := string(path)
-	return strings.HasSuffix(s, KindManifest.suffix()) || strings.HasSuffix(s, KindCompactions.suffix())
+	return strings.HasSuffix(s, slateformat.KindManifest.Suffix()) || strings.HasSuffix(s, slateformat.KindCompactions.Suffix())
 }
 
 // metadataName takes apart the path of a manifest or compactions object. It
 // reports false for every other path, and for a name that SlateDB gives to none.
-func metadataName(path objectstore.Path) (Name, bool) {
+func metadataName(path objectstore.Path) (slateformat.Name, bool) {
 	if !isMetadata(path) {
-		return Name{}, false
+		return slateformat.Name{}, false
 	}
-	name, ok := ParseName(path)
-	return name, ok && (name.Kind == KindManifest || name.Kind == KindCompactions)
+	name, ok := slateformat.ParseName(path)
+	return name, ok && (name.Kind == slateformat.KindManifest || name.Kind == slateformat.KindCompactions)
 }
 
 // ReadRoute implements mirror.Policy (RFC 0034, Routing).
@@ -44,8 +45,8 @@ func (p *Policy) ReadRoute(path objectstore.Path, options *objectstore.GetOption
 	}
 	tag, tagged := TagOf(options.Extensions)
 	if !tagged && p.options.PathTags {
-		name, ok := ParseName(path)
-		if ok && name.Kind == KindCompacted {
+		name, ok := slateformat.ParseName(path)
+		if ok && name.Kind == slateformat.KindCompacted {
 			return p.routeUntaggedRead(path, name), nil
 		}
 	}
@@ -56,7 +57,7 @@ func (p *Policy) ReadRoute(path objectstore.Path, options *objectstore.GetOption
 		return mirror.ReadRemote, nil
 	case tag.Retry != NoRetry:
 		return mirror.ReadRefetch, nil
-	case p.state.view().newest.isNewerFormat():
+	case p.state.view().newest.IsNewerFormat():
 		return mirror.ReadThrough, nil
 	default:
 		return mirror.ReadLocal, nil
@@ -64,7 +65,7 @@ func (p *Policy) ReadRoute(path objectstore.Path, options *objectstore.GetOption
 }
 
 // IsImmutable implements mirror.ImmutableNamer, so that the read of an SST costs no request on any route.
-func (*Policy) IsImmutable(path objectstore.Path) bool { return IsImmutable(path) }
+func (*Policy) IsImmutable(path objectstore.Path) bool { return slateformat.IsImmutable(path) }
 
 // PutRoute implements mirror.Policy (RFC 0034, Routing). It refuses an update
 // of a mirrored SST with ErrMutableSST.
@@ -124,17 +125,17 @@ func (p *Policy) selects(tag CallTag) bool {
 // ownsWrite reports whether an untagged write is for an SST of the database, as
 // far as its path can tell.
 func (p *Policy) ownsWrite(path objectstore.Path) bool {
-	name, ok := ParseName(path)
-	return ok && name.Kind == KindCompacted && p.owns(p.state.view(), name)
+	name, ok := slateformat.ParseName(path)
+	return ok && name.Kind == slateformat.KindCompacted && p.owns(p.state.view(), name)
 }
 
-func (p *Policy) owns(v *policyView, name Name) bool {
+func (p *Policy) owns(v *policyView, name slateformat.Name) bool {
 	return p.options.SegmentPredicate == nil && (!v.rootKnown || v.sstRoot == name.Root)
 }
 
 // routeUntaggedRead routes the read of a compacted SST by its path. The SST is mirrored if it is the database's
 // own, or one that the database borrows.
-func (p *Policy) routeUntaggedRead(path objectstore.Path, name Name) mirror.ReadRoute {
+func (p *Policy) routeUntaggedRead(path objectstore.Path, name slateformat.Name) mirror.ReadRoute {
 	v := p.state.view()
 	switch {
 	case p.lost.has(path):
@@ -153,7 +154,7 @@ func (p *Policy) routeLostRead() mirror.ReadRoute {
 	return mirror.ReadRemote
 }
 
-func (p *Policy) retains(v *policyView, name Name) bool {
+func (p *Policy) retains(v *policyView, name slateformat.Name) bool {
 	owner, known := p.state.owners.find(name.Root)
 	return known && v.retained.has(newSSTRef(owner, name.SST))
 }

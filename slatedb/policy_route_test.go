@@ -6,14 +6,15 @@ import (
 
 	"github.com/oklog/ulid/v2"
 
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/slatedb"
 )
 
 var (
-	compactedTag = slatedb.CallTag{Kind: slatedb.MainStore, SSTType: slatedb.TypeCompacted}
-	walTag       = slatedb.CallTag{Kind: slatedb.MainStore, SSTType: slatedb.TypeWAL}
+	compactedTag = slatedb.CallTag{Kind: slatedb.MainStore, SSTType: slateformat.TypeCompacted}
+	walTag       = slatedb.CallTag{Kind: slatedb.MainStore, SSTType: slateformat.TypeWAL}
 )
 
 func tagged(tag slatedb.CallTag) objectstore.Extensions {
@@ -26,7 +27,7 @@ func retried(tag slatedb.CallTag) slatedb.CallTag {
 }
 
 func sstPath(root string, n byte) objectstore.Path {
-	return slatedb.SSTPath(objectstore.Path(root), ulid.ULID{1, 15: n})
+	return slateformat.SSTPath(objectstore.Path(root), ulid.ULID{1, 15: n})
 }
 
 // routes is what a policy answers for one path and tag.
@@ -76,15 +77,15 @@ func TestARetriedReadIsRefetched(t *testing.T) {
 func TestEverythingElseIsRemote(t *testing.T) {
 	p := slatedb.NewPolicy(nil)
 	requireRoutes(t, p, sstPath("db", 1), objectstore.Extensions{}, remoteOnly)
-	requireRoutes(t, p, slatedb.WALPath("db", 1), tagged(walTag), remoteOnly)
-	requireRoutes(t, p, slatedb.WALPath("db", 1), tagged(retried(walTag)), remoteOnly)
+	requireRoutes(t, p, slateformat.WALPath("db", 1), tagged(walTag), remoteOnly)
+	requireRoutes(t, p, slateformat.WALPath("db", 1), tagged(retried(walTag)), remoteOnly)
 	for _, path := range []objectstore.Path{"db/manifest/boundary", "db/gc/x", "manifest", "db/manifest/1.manifest.bak"} {
 		requireRoutes(t, p, path, objectstore.Extensions{}, remoteOnly)
 	}
 }
 
 func TestManifestsAndCompactionsAreObserved(t *testing.T) {
-	for _, path := range []objectstore.Path{slatedb.ManifestPath("db", 1), slatedb.CompactionsPath("db", 1)} {
+	for _, path := range []objectstore.Path{slateformat.ManifestPath("db", 1), slateformat.CompactionsPath("db", 1)} {
 		p := slatedb.NewPolicy(nil)
 		if route, err := p.ReadRoute(path, &objectstore.GetOptions{}); route != mirror.ReadObserve || err != nil {
 			t.Errorf("read %q: %v, %v", path, route, err)
@@ -127,7 +128,7 @@ func TestMetadataWithAnyNameIsObservedUnderTheRootOnly(t *testing.T) {
 
 func TestAMultipartUploadOfMetadataIsRefused(t *testing.T) {
 	p := slatedb.NewPolicy(nil)
-	for _, path := range []objectstore.Path{slatedb.ManifestPath("db", 1), slatedb.CompactionsPath("db", 1)} {
+	for _, path := range []objectstore.Path{slateformat.ManifestPath("db", 1), slateformat.CompactionsPath("db", 1)} {
 		if _, err := p.MultipartRoute(path, &objectstore.MultipartOptions{}); !errors.Is(err, slatedb.ErrMultipartMetadata) {
 			t.Errorf("%q: %v", path, err)
 		}
@@ -146,7 +147,7 @@ func TestAnUpdateOfAMirroredSSTIsRefused(t *testing.T) {
 		}
 	}
 	// Anything else is left to the remote.
-	for _, path := range []objectstore.Path{slatedb.WALPath("db", 1), slatedb.ManifestPath("db", 1), "other"} {
+	for _, path := range []objectstore.Path{slateformat.WALPath("db", 1), slateformat.ManifestPath("db", 1), "other"} {
 		if _, err := p.PutRoute(path, &objectstore.PutOptions{Mode: objectstore.Update}); err != nil {
 			t.Errorf("%q: %v", path, err)
 		}
@@ -154,7 +155,7 @@ func TestAnUpdateOfAMirroredSSTIsRefused(t *testing.T) {
 }
 
 func TestOtherRootsAreRefusedOnceAWriteHasNamedOne(t *testing.T) {
-	for _, first := range []objectstore.Path{slatedb.ManifestPath("db", 1), slatedb.CompactionsPath("db", 1)} {
+	for _, first := range []objectstore.Path{slateformat.ManifestPath("db", 1), slateformat.CompactionsPath("db", 1)} {
 		p := slatedb.NewPolicy(nil)
 		if _, err := p.PutRoute(first, &objectstore.PutOptions{}); err != nil {
 			t.Fatal(err)
@@ -170,10 +171,10 @@ func TestARootGivenIsTheRootFromTheStart(t *testing.T) {
 	requireOtherRootRefused(t, slatedb.NewPolicy(&slatedb.PolicyOptions{Root: new(objectstore.Path("db"))}))
 
 	whole := slatedb.NewPolicy(&slatedb.PolicyOptions{Root: new(objectstore.Path(""))})
-	if _, err := whole.ReadRoute(slatedb.ManifestPath("", 1), &objectstore.GetOptions{}); err != nil {
+	if _, err := whole.ReadRoute(slateformat.ManifestPath("", 1), &objectstore.GetOptions{}); err != nil {
 		t.Error(err)
 	}
-	if _, err := whole.ReadRoute(slatedb.ManifestPath("db", 1), &objectstore.GetOptions{}); !errors.Is(err, slatedb.ErrOtherRoot) {
+	if _, err := whole.ReadRoute(slateformat.ManifestPath("db", 1), &objectstore.GetOptions{}); !errors.Is(err, slatedb.ErrOtherRoot) {
 		t.Error(err)
 	}
 }
@@ -182,7 +183,7 @@ func TestARootGivenIsTheRootFromTheStart(t *testing.T) {
 func requireOtherRootRefused(t *testing.T, p *slatedb.Policy) {
 	t.Helper()
 	for _, root := range []objectstore.Path{"other", "db2", "db/nested", ""} {
-		for _, path := range []objectstore.Path{slatedb.ManifestPath(root, 1), slatedb.CompactionsPath(root, 1)} {
+		for _, path := range []objectstore.Path{slateformat.ManifestPath(root, 1), slateformat.CompactionsPath(root, 1)} {
 			if _, err := p.ReadRoute(path, &objectstore.GetOptions{}); !errors.Is(err, slatedb.ErrOtherRoot) {
 				t.Errorf("read %q: %v", path, err)
 			}
@@ -191,21 +192,21 @@ func requireOtherRootRefused(t *testing.T, p *slatedb.Policy) {
 			}
 		}
 	}
-	if _, err := p.ReadRoute(slatedb.ManifestPath("db", 9), &objectstore.GetOptions{}); err != nil {
+	if _, err := p.ReadRoute(slateformat.ManifestPath("db", 9), &objectstore.GetOptions{}); err != nil {
 		t.Error(err)
 	}
 }
 
 func TestAReadOfNothingRecordsNoRoot(t *testing.T) {
 	p := slatedb.NewPolicy(nil)
-	if _, err := p.ReadRoute(slatedb.ManifestPath("typo", 1), &objectstore.GetOptions{}); err != nil {
+	if _, err := p.ReadRoute(slateformat.ManifestPath("typo", 1), &objectstore.GetOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	equal(t, "root known", p.Status().RootKnown, false)
 }
 
 func TestBeforeTheFirstManifestAPredicateSelectsNothing(t *testing.T) {
-	p := slatedb.NewPolicy(&slatedb.PolicyOptions{SegmentPredicate: func(*slatedb.Manifest, []byte) bool {
+	p := slatedb.NewPolicy(&slatedb.PolicyOptions{SegmentPredicate: func(*slateformat.Manifest, []byte) bool {
 		t.Error("the predicate needs a manifest")
 		return true
 	}})
@@ -223,7 +224,7 @@ func TestPathsStandInForTags(t *testing.T) {
 	p = slatedb.NewPolicy(&slatedb.PolicyOptions{PathTags: true, Root: new(objectstore.Path("db"))})
 	requireRoutes(t, p, sstPath("db", 1), objectstore.Extensions{}, derived)
 	requireRoutes(t, p, sstPath("other", 1), objectstore.Extensions{}, remoteOnly)
-	requireRoutes(t, p, slatedb.WALPath("db", 1), objectstore.Extensions{}, remoteOnly)
+	requireRoutes(t, p, slateformat.WALPath("db", 1), objectstore.Extensions{}, remoteOnly)
 	requireRoutes(t, p, "db/compacted/notes.sst", objectstore.Extensions{}, remoteOnly)
 	// A tag, if present, is trusted.
 	requireRoutes(t, p, sstPath("db", 1), tagged(walTag), remoteOnly)
@@ -231,7 +232,7 @@ func TestPathsStandInForTags(t *testing.T) {
 }
 
 func TestTagsTravelInExtensions(t *testing.T) {
-	tag := slatedb.CallTag{Kind: slatedb.CompactorStore, SSTType: slatedb.TypeCompacted, Retry: slatedb.InvalidData}.WithSegment([]byte("s"))
+	tag := slatedb.CallTag{Kind: slatedb.CompactorStore, SSTType: slateformat.TypeCompacted, Retry: slatedb.InvalidData}.WithSegment([]byte("s"))
 	got, ok := slatedb.TagOf(tagged(tag))
 	if !ok || got != tag {
 		t.Errorf("%v, %v", got, ok)
@@ -247,20 +248,4 @@ func TestTagsTravelInExtensions(t *testing.T) {
 	equal(t, "has the root segment", ok, true)
 	_, ok = slatedb.TagOf(objectstore.Extensions{})
 	equal(t, "has a tag", ok, false)
-}
-
-func TestTagsAreDerivedFromThePathsOfSSTsOnly(t *testing.T) {
-	tag, root, ok := slatedb.TagFromPath(sstPath("a/b", 1))
-	if !ok || tag.SSTType != slatedb.TypeCompacted || root != "a/b" {
-		t.Error(tag, root, ok)
-	}
-	tag, root, ok = slatedb.TagFromPath(slatedb.WALPath("", 1))
-	if !ok || tag.SSTType != slatedb.TypeWAL || root != "" {
-		t.Error(tag, root, ok)
-	}
-	for _, path := range []objectstore.Path{slatedb.ManifestPath("db", 1), "db/compacted/x.sst", "x"} {
-		if _, _, ok := slatedb.TagFromPath(path); ok {
-			t.Errorf("%q has a tag", path)
-		}
-	}
 }

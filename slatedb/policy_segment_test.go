@@ -7,18 +7,19 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/slatedb"
 )
 
 // segmented returns a manifest with segments; the SSTs under "" are the root's.
-func segmented(id uint64, segments map[string][]byte) *slatedb.Manifest {
+func segmented(id uint64, segments map[string][]byte) *slateformat.Manifest {
 	m := l0(id, segments[""]...)
 	m.FormatVersion = 2
 	for prefix, numbers := range segments {
 		if prefix != "" {
-			m.Segments = append(m.Segments, slatedb.Segment{Prefix: []byte(prefix), Tree: l0(0, numbers...).Root})
+			m.Segments = append(m.Segments, slateformat.Segment{Prefix: []byte(prefix), Tree: l0(0, numbers...).Root})
 		}
 	}
 	return m
@@ -33,7 +34,7 @@ type choice struct {
 
 func choose(segments ...string) *choice { return &choice{selected: segments} }
 
-func (c *choice) selects(m *slatedb.Manifest, segment []byte) bool {
+func (c *choice) selects(m *slateformat.Manifest, segment []byte) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.manifests = append(c.manifests, m.ID)
@@ -184,8 +185,8 @@ func TestCompactionsOfUnselectedSegmentsAreNotDownloaded(t *testing.T) {
 		putManifest(t, n, segmented(5, nil))
 		c.seen()
 		putCompactions(t, n, 1, 2,
-			job(slatedb.StatusScheduled, "a", []byte{1}), job(slatedb.StatusScheduled, "b", []byte{2}),
-			job(slatedb.StatusScheduled, "new", []byte{3}))
+			job(slateformat.StatusScheduled, "a", []byte{1}), job(slateformat.StatusScheduled, "b", []byte{2}),
+			job(slateformat.StatusScheduled, "new", []byte{3}))
 		n.requireHeld(map[byte]bool{1: true, 2: false, 3: true})
 		equalSlices(t, "manifests that the predicate saw", c.seen(), []uint64{5})
 	})
@@ -197,7 +198,7 @@ func TestBeforeTheFirstManifestCompactionsOfEverySegmentAreDownloaded(t *testing
 		putSSTs(t, remote, 1, 2)
 		c := choose("a")
 		n := newNode(t, remote, c.policy())
-		putCompactions(t, n, 1, 2, job(slatedb.StatusScheduled, "a", []byte{1}), job(slatedb.StatusScheduled, "b", []byte{2}))
+		putCompactions(t, n, 1, 2, job(slateformat.StatusScheduled, "a", []byte{1}), job(slateformat.StatusScheduled, "b", []byte{2}))
 		n.requireHeld(map[byte]bool{1: true, 2: true})
 		equalSlices(t, "manifests that the predicate saw", c.seen(), nil)
 	})
@@ -207,7 +208,7 @@ func TestThePollHonorsThePredicateAndWaitsForAManifest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		remote := newRemote()
 		putSSTs(t, remote, 1, 2)
-		putCompactions(t, remote, 1, 2, job(slatedb.StatusRunning, "a", []byte{1}), job(slatedb.StatusRunning, "b", []byte{2}))
+		putCompactions(t, remote, 1, 2, job(slateformat.StatusRunning, "a", []byte{1}), job(slateformat.StatusRunning, "b", []byte{2}))
 		n := newNode(t, remote, slatedb.NewPolicy(&slatedb.PolicyOptions{Root: new(objectstore.Path("db")), SegmentPredicate: choose("a").selects}))
 		synctest.Wait()
 		n.requireHeld(map[byte]bool{1: false, 2: false})
@@ -221,7 +222,7 @@ func TestWithPathTagsAClonesReadsAreLocalAndOtherDatabasesAreNot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		remote := fixtureStore(t, "c-clone")
 		n := newNode(t, remote, slatedb.NewPolicy(&slatedb.PolicyOptions{WithoutCompactionsPoll: true, PathTags: true}))
-		m, err := slatedb.LatestManifest(t.Context(), n, "clone")
+		m, err := slateformat.LatestManifest(t.Context(), n, "clone")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -235,7 +236,7 @@ func TestWithPathTagsAClonesReadsAreLocalAndOtherDatabasesAreNot(t *testing.T) {
 			equal(t, "local", n.Handle().Contains(resolver.SSTPath(id)), true)
 		}
 		// The parent's own SSTs are not the clone's business.
-		parent, err := slatedb.LatestManifest(t.Context(), remote, "parent")
+		parent, err := slateformat.LatestManifest(t.Context(), remote, "parent")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -243,7 +244,7 @@ func TestWithPathTagsAClonesReadsAreLocalAndOtherDatabasesAreNot(t *testing.T) {
 		for _, id := range parent.SSTs() {
 			if !slices.Contains(m.SSTs(), id) {
 				foreign++
-				requireRoutes(t, n.policy, slatedb.SSTPath("parent", id), objectstore.Extensions{}, remoteOnly)
+				requireRoutes(t, n.policy, slateformat.SSTPath("parent", id), objectstore.Extensions{}, remoteOnly)
 			}
 		}
 		equal(t, "SSTs of the parent alone", foreign > 0, true)

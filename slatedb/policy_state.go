@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -54,7 +55,7 @@ func (s *policyState) init(root *objectstore.Path) {
 	s.checkpoints = make(map[uint64]*footprint)
 	s.current.Store(&policyView{})
 	if root != nil {
-		roots := possibleRoots(*root)
+		roots := slateformat.PossibleRoots(*root)
 		v := s.view().at(roots[0])
 		if len(roots) > 1 {
 			v.candidateRoots = roots
@@ -69,7 +70,7 @@ func (s *policyState) view() *policyView { return s.current.Load() }
 // at returns the view with a known root.
 func (v *policyView) at(root objectstore.Path) *policyView {
 	next := *v
-	next.root, next.sstRoot = root, SSTRoot(root)
+	next.root, next.sstRoot = root, slateformat.SSTRoot(root)
 	next.rootKnown, next.candidateRoots = true, nil
 	return &next
 }

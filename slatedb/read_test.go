@@ -12,23 +12,23 @@ import (
 
 	"github.com/oklog/ulid/v2"
 
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/internal/testing/slatetest"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"
-	"github.com/stardustdb/stardust/slatedb"
 )
 
 func TestTheLatestManifestAndCompactionsAreFound(t *testing.T) {
 	for _, f := range fixtures(t) {
 		t.Run(f.Set+"/"+f.Name, func(t *testing.T) {
 			store := fixtureStore(t, f.Set)
-			m, err := slatedb.LatestManifest(t.Context(), store, f.Root())
+			m, err := slateformat.LatestManifest(t.Context(), store, f.Root())
 			if err != nil {
 				t.Fatal(err)
 			}
 			equal(t, "latest", m.ID, f.Expected.LatestManifestID)
 
-			cs, err := slatedb.LatestCompactions(t.Context(), store, f.Root())
+			cs, err := slateformat.LatestCompactions(t.Context(), store, f.Root())
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -50,12 +50,12 @@ func TestListsHaveEveryNumberOnceAscending(t *testing.T) {
 	put(t, store, "db2/manifest/00000000000000000099.manifest", nil)
 
 	var got, want []uint64
-	for stored, err := range slatedb.ListManifests(t.Context(), store, "db") {
+	for stored, err := range slateformat.ListManifests(t.Context(), store, "db") {
 		if err != nil {
 			t.Fatal(err)
 		}
 		got = append(got, stored.ID)
-		equal(t, "path", stored.Meta.Path, slatedb.ManifestPath("db", stored.ID))
+		equal(t, "path", stored.Meta.Path, slateformat.ManifestPath("db", stored.ID))
 	}
 	for _, m := range f.Expected.Manifests {
 		want = append(want, m.ID)
@@ -63,7 +63,7 @@ func TestListsHaveEveryNumberOnceAscending(t *testing.T) {
 	equalSlices(t, "manifests", got, want)
 
 	got, want = nil, nil
-	for stored, err := range slatedb.ListCompactions(t.Context(), store, "db") {
+	for stored, err := range slateformat.ListCompactions(t.Context(), store, "db") {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -77,14 +77,14 @@ func TestListsHaveEveryNumberOnceAscending(t *testing.T) {
 
 func TestNoDatabaseIsAnErrorThatNamesTheRoot(t *testing.T) {
 	store := memory.New(nil)
-	_, err := slatedb.LatestManifest(t.Context(), store, "no/db")
-	if !errors.Is(err, slatedb.ErrNoDatabase) || !strings.Contains(err.Error(), "no/db") {
+	_, err := slateformat.LatestManifest(t.Context(), store, "no/db")
+	if !errors.Is(err, slateformat.ErrNoDatabase) || !strings.Contains(err.Error(), "no/db") {
 		t.Error(err)
 	}
-	if _, err := slatedb.Usage(t.Context(), store, "no/db", time.Now()); !errors.Is(err, slatedb.ErrNoDatabase) {
+	if _, err := slateformat.Usage(t.Context(), store, "no/db", time.Now()); !errors.Is(err, slateformat.ErrNoDatabase) {
 		t.Error(err)
 	}
-	if cs, err := slatedb.LatestCompactions(t.Context(), store, "no/db"); cs != nil || err != nil {
+	if cs, err := slateformat.LatestCompactions(t.Context(), store, "no/db"); cs != nil || err != nil {
 		t.Error(cs, err)
 	}
 }
@@ -93,15 +93,15 @@ func TestErrorsNameTheObject(t *testing.T) {
 	store := memory.New(nil)
 	put(t, store, "db/manifest/00000000000000000001.manifest", []byte("\x00\x01junk"))
 	put(t, store, "db/compactions/00000000000000000001.compactions", []byte("\x00\x09"))
-	_, err := slatedb.ReadManifest(t.Context(), store, "db", 1)
-	if _, ok := errors.AsType[*slatedb.DecodeError](err); !ok || !strings.Contains(err.Error(), "db/manifest/00000000000000000001.manifest") {
+	_, err := slateformat.ReadManifest(t.Context(), store, "db", 1)
+	if _, ok := errors.AsType[*slateformat.DecodeError](err); !ok || !strings.Contains(err.Error(), "db/manifest/00000000000000000001.manifest") {
 		t.Error(err)
 	}
-	if _, err = slatedb.ReadCompactions(t.Context(), store, "db", 1); !errors.Is(err, slatedb.ErrUnsupportedVersion) ||
+	if _, err = slateformat.ReadCompactions(t.Context(), store, "db", 1); !errors.Is(err, slateformat.ErrUnsupportedVersion) ||
 		!strings.Contains(err.Error(), "00000000000000000001.compactions") {
 		t.Error(err)
 	}
-	if _, err = slatedb.ReadManifest(t.Context(), store, "db", 2); !errors.Is(err, objectstore.ErrNotFound) {
+	if _, err = slateformat.ReadManifest(t.Context(), store, "db", 2); !errors.Is(err, objectstore.ErrNotFound) {
 		t.Error(err)
 	}
 }
@@ -130,16 +130,16 @@ func (s *collectingStore) List(ctx context.Context, options *objectstore.ListOpt
 func TestTheLatestManifestIsFoundWhileACollectorRuns(t *testing.T) {
 	inner := memory.New(nil)
 	manifest := func(id uint64) {
-		put(t, inner, string(slatedb.ManifestPath("db", id)), slatetest.EncodeManifest(&slatedb.Manifest{FormatVersion: 1, WriterEpoch: id}))
+		put(t, inner, string(slateformat.ManifestPath("db", id)), slatetest.EncodeManifest(&slateformat.Manifest{FormatVersion: 1, WriterEpoch: id}))
 	}
 	manifest(1)
 	store := &collectingStore{inner, func() {
 		manifest(2)
-		if err := inner.Delete(t.Context(), slatedb.ManifestPath("db", 1)); err != nil {
+		if err := inner.Delete(t.Context(), slateformat.ManifestPath("db", 1)); err != nil {
 			t.Error(err)
 		}
 	}}
-	m, err := slatedb.LatestManifest(t.Context(), store, "db")
+	m, err := slateformat.LatestManifest(t.Context(), store, "db")
 	if err != nil || m.ID != 2 || m.WriterEpoch != 2 {
 		t.Errorf("%+v, %v", m, err)
 	}
@@ -151,7 +151,7 @@ func TestActiveCheckpointsOfFixturesAreThoseExpected(t *testing.T) {
 			continue
 		}
 		t.Run(f.Set+"/"+f.Name, func(t *testing.T) {
-			m, err := slatedb.LatestManifest(t.Context(), fixtureStore(t, f.Set), f.Root())
+			m, err := slateformat.LatestManifest(t.Context(), fixtureStore(t, f.Set), f.Root())
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -165,13 +165,13 @@ func TestActiveCheckpointsOfFixturesAreThoseExpected(t *testing.T) {
 }
 
 func TestACheckpointHoldsThroughTheSecondItExpiresAt(t *testing.T) {
-	c := slatedb.Checkpoint{ExpireTime: time.Unix(100, 0)}
+	c := slateformat.Checkpoint{ExpireTime: time.Unix(100, 0)}
 	for at, want := range map[time.Time]bool{
 		time.Unix(99, 0): true, time.Unix(100, 999_999_999): true, time.Unix(101, 0): false,
 	} {
 		equal(t, at.String(), c.Active(at), want)
 	}
-	never := slatedb.Checkpoint{}
+	never := slateformat.Checkpoint{}
 	equal(t, "without expiry", never.Active(time.Unix(1<<40, 0)), true)
 }
 
@@ -180,15 +180,15 @@ func TestUsageCountsEveryObjectOnce(t *testing.T) {
 		t.Run(f.Set+"/"+f.Name, func(t *testing.T) {
 			store := fixtureStore(t, f.Set)
 			// At time zero no checkpoint has expired.
-			u, err := slatedb.Usage(t.Context(), store, f.Root(), time.Unix(0, 0))
+			u, err := slateformat.Usage(t.Context(), store, f.Root(), time.Unix(0, 0))
 			if err != nil {
 				t.Fatal(err)
 			}
 			latest := f.Expected.Manifests[len(f.Expected.Manifests)-1]
 			foreign := toSet(f.Expected.ForeignSSTs)
 			live := toSet(latest.SSTsReferenced)
-			var want slatedb.UsageReport
-			count := func(a *slatedb.Amount, size int64) { a.Objects++; a.Bytes += size }
+			var want slateformat.UsageReport
+			count := func(a *slateformat.Amount, size int64) { a.Objects++; a.Bytes += size }
 			for file, size := range f.Expected.Files["compacted"] {
 				id := strings.TrimSuffix(file, path.Ext(file))
 				switch {
@@ -215,7 +215,7 @@ func TestUsageJudgesCheckpointsByTheTimeGiven(t *testing.T) {
 	f := fixtureNamed(t, "b-checkpoints", "db")
 	store := fixtureStore(t, f.Set)
 	farFuture := time.Unix(1<<33, 0)
-	u, err := slatedb.Usage(t.Context(), store, f.Root(), farFuture)
+	u, err := slateformat.Usage(t.Context(), store, f.Root(), farFuture)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -226,31 +226,31 @@ func TestUsageJudgesCheckpointsByTheTimeGiven(t *testing.T) {
 func TestUsageTellsInFlightAndMissingSSTs(t *testing.T) {
 	store := memory.New(nil)
 	live, gone, running, failed := ulid.ULID{1}, ulid.ULID{2}, ulid.ULID{3}, ulid.ULID{4}
-	put(t, store, string(slatedb.ManifestPath("", 1)), slatetest.EncodeManifest(manifestOf(1, live, gone)))
-	put(t, store, string(slatedb.CompactionsPath("", 1)), slatetest.EncodeCompactions(&slatedb.Compactions{
+	put(t, store, string(slateformat.ManifestPath("", 1)), slatetest.EncodeManifest(manifestOf(1, live, gone)))
+	put(t, store, string(slateformat.CompactionsPath("", 1)), slatetest.EncodeCompactions(&slateformat.Compactions{
 		FormatVersion: 2,
-		Recent: []slatedb.Compaction{
-			{Status: slatedb.StatusRunning, Spec: slatedb.CompactionSpec{Kind: slatedb.SpecTiered}, Outputs: []slatedb.SST{{ID: running}}},
-			{Status: slatedb.StatusFailed, Spec: slatedb.CompactionSpec{Kind: slatedb.SpecTiered}, Outputs: []slatedb.SST{{ID: failed}}},
+		Recent: []slateformat.Compaction{
+			{Status: slateformat.StatusRunning, Spec: slateformat.CompactionSpec{Kind: slateformat.SpecTiered}, Outputs: []slateformat.SST{{ID: running}}},
+			{Status: slateformat.StatusFailed, Spec: slateformat.CompactionSpec{Kind: slateformat.SpecTiered}, Outputs: []slateformat.SST{{ID: failed}}},
 		},
 	}))
 	for id, size := range map[ulid.ULID]int{live: 10, running: 20, failed: 30} {
-		path := string(slatedb.SSTPath("", id))
+		path := string(slateformat.SSTPath("", id))
 		put(t, store, path, contents(path, size))
 	}
-	u, err := slatedb.Usage(t.Context(), store, "", time.Now())
+	u, err := slateformat.Usage(t.Context(), store, "", time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
-	equal(t, "live", u.Live, slatedb.Amount{Objects: 1, Bytes: 10})
-	equal(t, "in flight", u.InFlight, slatedb.Amount{Objects: 1, Bytes: 20})
-	equal(t, "garbage", u.Garbage, slatedb.Amount{Objects: 1, Bytes: 30})
-	equalSlices(t, "missing", u.Missing, []objectstore.Path{slatedb.SSTPath("", gone)})
+	equal(t, "live", u.Live, slateformat.Amount{Objects: 1, Bytes: 10})
+	equal(t, "in flight", u.InFlight, slateformat.Amount{Objects: 1, Bytes: 20})
+	equal(t, "garbage", u.Garbage, slateformat.Amount{Objects: 1, Bytes: 30})
+	equalSlices(t, "missing", u.Missing, []objectstore.Path{slateformat.SSTPath("", gone)})
 }
 
 func TestTheJSONViewIsThatOfTheCommand(t *testing.T) {
 	f := fixtureNamed(t, "c-clone", "clone")
-	m, err := slatedb.LatestManifest(t.Context(), fixtureStore(t, f.Set), f.Root())
+	m, err := slateformat.LatestManifest(t.Context(), fixtureStore(t, f.Set), f.Root())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -264,7 +264,7 @@ func TestTheJSONViewIsThatOfTheCommand(t *testing.T) {
 		`["01M8TRDCR2A9HWSJDYX97N6X28","01M8TRDCR2ZVJDK2A0FTK7YDK3","01M8TRDECEZY01E71GEY279FBK"]}],"segments":[]}`)
 
 	f = fixtureNamed(t, "c-clone", "parent")
-	m, err = slatedb.LatestManifest(t.Context(), fixtureStore(t, f.Set), f.Root())
+	m, err = slateformat.LatestManifest(t.Context(), fixtureStore(t, f.Set), f.Root())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -278,8 +278,8 @@ func TestTheJSONViewIsThatOfTheCommand(t *testing.T) {
 }
 
 func TestViewsOfSegmentsShowAnyPrefix(t *testing.T) {
-	m := &slatedb.Manifest{Segments: []slatedb.Segment{
-		{Prefix: []byte("day"), Tree: slatedb.Tree{SortedRuns: []slatedb.SortedRun{{ID: 3}}}},
+	m := &slateformat.Manifest{Segments: []slateformat.Segment{
+		{Prefix: []byte("day"), Tree: slateformat.Tree{SortedRuns: []slateformat.SortedRun{{ID: 3}}}},
 		{Prefix: []byte{0xff}},
 	}}
 	text, err := json.Marshal(m.View().Segments)
@@ -292,52 +292,52 @@ func TestViewsOfSegmentsShowAnyPrefix(t *testing.T) {
 
 func TestDiffOfNeighborsIsWhatAWriterDid(t *testing.T) {
 	store := fixtureStore(t, "a-small")
-	read := func(id uint64) *slatedb.Manifest {
-		m, err := slatedb.ReadManifest(t.Context(), store, "db", id)
+	read := func(id uint64) *slateformat.Manifest {
+		m, err := slateformat.ReadManifest(t.Context(), store, "db", id)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return m
 	}
 	// A flush adds one L0 SST.
-	d := slatedb.Diff(read(4), read(5))
+	d := slateformat.Diff(read(4), read(5))
 	equalSlices(t, "added", idStrings(d.AddedSSTs), []string{"01M8TR9XM0FVAS1VPKRMXQVP39"})
 	equal(t, "removed", len(d.RemovedSSTs), 0)
 
 	// From the first to the last: everything, and the other way round.
-	d = slatedb.Diff(read(1), read(18))
-	back := slatedb.Diff(read(18), read(1))
+	d = slateformat.Diff(read(1), read(18))
+	back := slateformat.Diff(read(18), read(1))
 	equalSlices(t, "added and removed", d.AddedSSTs, back.RemovedSSTs)
 	equal(t, "added SSTs", len(d.AddedSSTs), 6)
 	equal(t, "added checkpoints", len(d.AddedCheckpoints), 2)
 	equal(t, "fields", len(d.Fields), len(back.Fields))
 
 	// Nothing differs from itself, whatever the format.
-	d = slatedb.Diff(read(18), read(18))
-	v2, err := slatedb.ReadManifest(t.Context(), fixtureStore(t, "d-v2"), "db", 18)
+	d = slateformat.Diff(read(18), read(18))
+	v2, err := slateformat.ReadManifest(t.Context(), fixtureStore(t, "d-v2"), "db", 18)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, d := range []*slatedb.ManifestDiff{d, slatedb.Diff(read(18), v2)} {
+	for _, d := range []*slateformat.ManifestDiff{d, slateformat.Diff(read(18), v2)} {
 		equal(t, "SSTs", len(d.AddedSSTs)+len(d.RemovedSSTs), 0)
 	}
 }
 
 func TestDiffTellsAChangedCheckpoint(t *testing.T) {
 	a, b := manifestOf(1), manifestOf(2)
-	a.Checkpoints = []slatedb.Checkpoint{{ManifestID: 1, ExpireTime: time.Unix(5, 0)}}
-	b.Checkpoints = []slatedb.Checkpoint{{ManifestID: 1, ExpireTime: time.Unix(6, 0)}}
-	d := slatedb.Diff(a, b)
+	a.Checkpoints = []slateformat.Checkpoint{{ManifestID: 1, ExpireTime: time.Unix(5, 0)}}
+	b.Checkpoints = []slateformat.Checkpoint{{ManifestID: 1, ExpireTime: time.Unix(6, 0)}}
+	d := slateformat.Diff(a, b)
 	if len(d.ChangedCheckpoints) != 1 || *d.ChangedCheckpoints[0].ExpireTimeS != 6 || len(d.AddedCheckpoints) != 0 {
 		t.Errorf("%+v", d)
 	}
 }
 
 // manifestOf returns a manifest with the given SSTs as its L0.
-func manifestOf(id uint64, ssts ...ulid.ULID) *slatedb.Manifest {
-	m := &slatedb.Manifest{ID: id, FormatVersion: 1, Initialized: true}
+func manifestOf(id uint64, ssts ...ulid.ULID) *slateformat.Manifest {
+	m := &slateformat.Manifest{ID: id, FormatVersion: 1, Initialized: true}
 	for _, sst := range ssts {
-		m.Root.L0 = append(m.Root.L0, slatedb.SSTView{ID: sst, SST: &slatedb.SST{ID: sst, FormatVersion: 1}})
+		m.Root.L0 = append(m.Root.L0, slateformat.SSTView{ID: sst, SST: &slateformat.SST{ID: sst, FormatVersion: 1}})
 	}
 	return m
 }
@@ -352,7 +352,7 @@ func toSet(list []string) map[string]bool {
 
 func TestRowsListEveryViewWithItsPlace(t *testing.T) {
 	store := fixtureStore(t, "c-clone")
-	m, err := slatedb.LatestManifest(t.Context(), store, "clone")
+	m, err := slateformat.LatestManifest(t.Context(), store, "clone")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -366,7 +366,7 @@ func TestRowsListEveryViewWithItsPlace(t *testing.T) {
 		}
 		if row.External {
 			external++
-			equal(t, "external path", row.Path, slatedb.SSTPath("parent", row.ULID))
+			equal(t, "external path", row.Path, slateformat.SSTPath("parent", row.ULID))
 		}
 	}
 	equalSlices(t, "SSTs", ids, []string{
@@ -376,7 +376,7 @@ func TestRowsListEveryViewWithItsPlace(t *testing.T) {
 	equal(t, "L0 has no run", rows[1].SortedRun == nil, true)
 	equal(t, "run", *rows[2].SortedRun, 0)
 
-	v2, err := slatedb.LatestManifest(t.Context(), fixtureStore(t, "d-v2"), "db")
+	v2, err := slateformat.LatestManifest(t.Context(), fixtureStore(t, "d-v2"), "db")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/bmatcuk/doublestar/v4"
 
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -71,8 +72,8 @@ func (s *Selection) Prefixes() []string {
 			literal := given[:strings.IndexAny(given, `*?[{\`)]
 			folder = literal[:max(strings.LastIndexByte(literal, '/'), 0)]
 		}
-		for _, root := range possibleRoots(objectstore.Path(folder)) {
-			all = append(all, string(inRoot(root, "")))
+		for _, root := range slateformat.PossibleRoots(objectstore.Path(folder)) {
+			all = append(all, string(slateformat.InRoot(root, "")))
 		}
 	}
 	slices.Sort(all)

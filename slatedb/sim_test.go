@@ -13,10 +13,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/internal/testing/simfs"
 	"github.com/stardustdb/stardust/internal/testing/slatetest"
 	"github.com/stardustdb/stardust/mirror"
-	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"
 	"github.com/stardustdb/stardust/slatedb"
@@ -67,7 +68,7 @@ type simulation struct {
 // machine is one machine: its disk outlives its mirror.
 type machine struct {
 	name   string
-	fs     *vfs.Simulated
+	fs     *simfs.FS
 	remote *slowStore
 	mirror *mirror.Mirror
 	policy *slatedb.Policy
@@ -104,7 +105,7 @@ func newSimulation(t *testing.T, seed uint64) *simulation {
 	s.faults = s.selected == nil && random.IntN(2) == 0
 	for i := range 2 + random.IntN(2) {
 		s.machines = append(s.machines, &machine{
-			name: fmt.Sprint("machine", i), fs: vfs.NewSimulated(),
+			name: fmt.Sprint("machine", i), fs: simfs.New(),
 			remote: &slowStore{Store: s.remote, seed: seed + uint64(i)<<32, faults: s.faults, calls: map[string]int{}},
 		})
 	}
@@ -131,11 +132,11 @@ func (s *simulation) start() {
 			continue
 		}
 		if s.random.IntN(4) == 0 {
-			m.fs = vfs.NewSimulated()
+			m.fs = simfs.New()
 		}
 		options := &slatedb.PolicyOptions{CompactionsPollInterval: s.poll, PathTags: s.options.Untagged}
 		if s.selected != nil {
-			options.SegmentPredicate = func(_ *slatedb.Manifest, segment []byte) bool { return s.selected(string(segment)) }
+			options.SegmentPredicate = func(_ *slateformat.Manifest, segment []byte) bool { return s.selected(string(segment)) }
 		}
 		m.policy = slatedb.NewPolicy(options)
 		built, err := mirror.Open(s.t.Context(), "/mirror", m.remote, m.policy, &mirror.Options{VFS: m.fs, RemoteScanInterval: scanInterval, Random: func() float64 { return 0.5 }, DownloadConcurrency: 1 + s.random.IntN(8)})
@@ -252,7 +253,7 @@ func (s *simulation) quiet() {
 	s.see()
 	kept := s.selectedSSTs(p.Manifest())
 	for _, id := range inputs {
-		path := slatedb.SSTPath(s.options.Root, id)
+		path := slateformat.SSTPath(s.options.Root, id)
 		for _, m := range s.machines {
 			if m.mirror.Handle().Contains(path) && !kept[path] {
 				s.t.Errorf("%s: %q was not evicted", m.name, path)
@@ -264,7 +265,7 @@ func (s *simulation) quiet() {
 // see lets every machine read the latest manifest, and waits for what follows.
 func (s *simulation) see() {
 	for _, m := range s.machines {
-		if _, err := slatedb.LatestManifest(s.t.Context(), m.mirror, s.options.Root); err != nil {
+		if _, err := slateformat.LatestManifest(s.t.Context(), m.mirror, s.options.Root); err != nil {
 			s.t.Fatal(err)
 		}
 	}
@@ -315,13 +316,13 @@ func (s *simulation) check() {
 // expected returns what must be local, and what may be.
 func (s *simulation) expected() (needed, allowed map[objectstore.Path]bool) {
 	ctx, root := s.t.Context(), s.options.Root
-	latest, err := slatedb.LatestManifest(ctx, s.remote, root)
+	latest, err := slateformat.LatestManifest(ctx, s.remote, root)
 	if err != nil {
 		s.t.Fatal(err)
 	}
 	needed, allowed = s.selectedSSTs(latest), s.selectedSSTs(latest)
 	for _, c := range latest.ActiveCheckpoints(time.Now()) {
-		m, err := slatedb.ReadManifest(ctx, s.remote, root, c.ManifestID)
+		m, err := slateformat.ReadManifest(ctx, s.remote, root, c.ManifestID)
 		if err != nil {
 			s.t.Fatal(err)
 		}
@@ -329,24 +330,24 @@ func (s *simulation) expected() (needed, allowed map[objectstore.Path]bool) {
 			allowed[path] = true
 		}
 	}
-	compactions, err := slatedb.LatestCompactions(ctx, s.remote, root)
+	compactions, err := slateformat.LatestCompactions(ctx, s.remote, root)
 	if err != nil {
 		s.t.Fatal(err)
 	}
 	if compactions != nil {
 		for _, id := range compactions.ActiveOutputs() {
-			allowed[slatedb.SSTPath(root, id)] = true
+			allowed[slateformat.SSTPath(root, id)] = true
 		}
 	}
 	return needed, allowed
 }
 
-func (s *simulation) selectedSSTs(m *slatedb.Manifest) map[objectstore.Path]bool {
+func (s *simulation) selectedSSTs(m *slateformat.Manifest) map[objectstore.Path]bool {
 	paths := map[objectstore.Path]bool{}
 	for segment, tree := range m.Trees() {
 		for view := range tree.SSTViews() {
 			if s.selected == nil || s.selected(string(segment)) {
-				paths[slatedb.SSTPath(s.options.Root, view.SST.ID)] = true
+				paths[slateformat.SSTPath(s.options.Root, view.SST.ID)] = true
 			}
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/oklog/ulid/v2"
 
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -85,12 +86,12 @@ func (o *owners) paths(set sstSet) []objectstore.Path {
 	paths := make([]objectstore.Path, len(set))
 	var buf []byte
 	for i, ref := range set {
-		buf = append(buf[:0], inRoot(roots[ref.owner], "")...)
-		buf = append(buf, KindCompacted.folder()...)
+		buf = append(buf[:0], slateformat.InRoot(roots[ref.owner], "")...)
+		buf = append(buf, slateformat.KindCompacted.Folder()...)
 		buf = append(buf, '/')
 		text, id := [ulid.EncodedSize]byte{}, ref.id()
 		_ = id.MarshalTextTo(text[:]) // fails only for another size
-		buf = append(append(buf, text[:]...), KindCompacted.suffix()...)
+		buf = append(append(buf, text[:]...), slateformat.KindCompacted.Suffix()...)
 		paths[i] = objectstore.Path(buf)
 	}
 	return paths

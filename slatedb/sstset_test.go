@@ -6,6 +6,7 @@ import (
 
 	"github.com/oklog/ulid/v2"
 
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -85,7 +86,7 @@ func TestPathsOfSetsAreThoseOfTheirSSTs(t *testing.T) {
 	id := ulid.MustParse("01M8TRA0DD5VQHK85KPG14R4CH")
 	for _, root := range []objectstore.Path{"", "db", "a/b", "db"} {
 		ref := newSSTRef(o.number(root), id)
-		if got := o.paths(sstSet{ref}); ref.id() != id || len(got) != 1 || got[0] != SSTPath(root, id) {
+		if got := o.paths(sstSet{ref}); ref.id() != id || len(got) != 1 || got[0] != slateformat.SSTPath(root, id) {
 			t.Errorf("%q has %q", root, got)
 		}
 	}

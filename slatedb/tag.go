@@ -3,6 +3,7 @@ package slatedb
 import (
 	"fmt"
 
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -40,7 +41,7 @@ const (
 
 // String returns the component's name.
 func (k StoreKind) String() string {
-	return enumName("StoreKind", int(k), "main", "reader", "compactor", "collector")
+	return slateformat.EnumName("StoreKind", int(k), "main", "reader", "compactor", "collector")
 }
 
 // RetryReason is why a read is repeated.
@@ -57,7 +58,7 @@ const (
 
 // String returns the reason.
 func (r RetryReason) String() string {
-	return enumName("RetryReason", int(r), "none", "checksum mismatch", "invalid data")
+	return slateformat.EnumName("RetryReason", int(r), "none", "checksum mismatch", "invalid data")
 }
 
 // WithSegment returns the tag with the prefix of the segment that the SST
@@ -91,22 +92,3 @@ func (t CallTag) Extend(e objectstore.Extensions) objectstore.Extensions {
 
 // TagOf returns the tag that a call's options carry, and whether there is one.
 func TagOf(e objectstore.Extensions) (CallTag, bool) { return objectstore.ExtensionOf[CallTag](e) }
-
-// TagFromPath derives a tag from the path of an object, for calls that arrive
-// without one, such as over S3: `<root>/compacted/<ulid>.sst` and
-// `<root>/wal/<20 digits>.sst` name SSTs. It also returns the root. The path
-// shows neither the component, nor a retry, nor the segment.
-func TagFromPath(path objectstore.Path) (tag CallTag, root objectstore.Path, ok bool) {
-	name, ok := ParseName(path)
-	if !ok {
-		return CallTag{}, "", false
-	}
-	switch name.Kind {
-	case KindCompacted:
-		return CallTag{SSTType: TypeCompacted}, name.Root, true
-	case KindWAL:
-		return CallTag{SSTType: TypeWAL}, name.Root, true
-	default:
-		return CallTag{}, "", false
-	}
-}

@@ -16,9 +16,10 @@ import (
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
-	"github.com/stardustdb/stardust/gateway/sidecar"
 	"github.com/stardustdb/stardust/internal/base/clock"
 	"github.com/stardustdb/stardust/internal/base/system"
+	"github.com/stardustdb/stardust/internal/gateway/control"
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
@@ -101,7 +102,7 @@ const maxDownloads = 1024
 
 // withMaintainer calls fn with access to the local copies of an existing mirror. It opens the
 // mirror, or else talks to the process that has the mirror open.
-func (f *mirrorFlags) withMaintainer(ctx context.Context, e *env, fn func(sidecar.Maintainer) error) error {
+func (f *mirrorFlags) withMaintainer(ctx context.Context, e *env, fn func(control.Maintainer) error) error {
 	if err := f.check(); err != nil {
 		return err
 	}
@@ -114,12 +115,12 @@ func (f *mirrorFlags) withMaintainer(ctx context.Context, e *env, fn func(sideca
 		}
 		return open.AboutStore(f.dir, errors.New("is not the directory of a mirror"))
 	}
-	err := f.open(ctx, e, &mirror.KeepAll{WithoutWarming: true}, func(m *mirror.Mirror) error { return fn(sidecar.Maintain(m)) })
+	err := f.open(ctx, e, &mirror.KeepAll{WithoutWarming: true}, func(m *mirror.Mirror) error { return fn(control.Maintain(m)) })
 	if !errors.Is(err, vfs.ErrLocked) {
 		return err
 	}
 	return e.WithStore(ctx, f.upstream, func(store objectstore.Store) error {
-		running, failed := sidecar.DialControlFor(f.dir, cmp.Or(f.identity, store.String()))
+		running, failed := control.DialFor(f.dir, cmp.Or(f.identity, store.String()))
 		_, ofAnotherRemote := errors.AsType[*mirror.InvalidConfig](failed)
 		switch {
 		case ofAnotherRemote:
@@ -140,7 +141,7 @@ func (f *mirrorFlags) open(ctx context.Context, e *env, policy mirror.Policy, fn
 // mirror.
 func (f *mirrorFlags) openWith(ctx context.Context, e *env, policy mirror.Policy, options mirror.Options, fn func(*mirror.Mirror) error) error {
 	options.Identity, options.DownloadConcurrency, options.MaxRetries = f.identity, f.downloads, open.CommandRetries
-	options.StorePieceSums, options.Inspector = true, slatedb.Inspector{}
+	options.StorePieceSums, options.Inspector = true, slateformat.Inspector{}
 	return e.WithStore(ctx, f.upstream, func(store objectstore.Store) (err error) {
 		m, err := awaitMirrorDir(ctx, f.dir, func() (*mirror.Mirror, error) { return mirror.Open(ctx, f.dir, store, policy, &options) })
 		if err != nil {
@@ -265,7 +266,7 @@ func (p *policyFlags) slateOptions() (*slatedb.PolicyOptions, error) {
 		}
 		starts[i] = start
 	}
-	options.SegmentPredicate = func(_ *slatedb.Manifest, segment []byte) bool {
+	options.SegmentPredicate = func(_ *slateformat.Manifest, segment []byte) bool {
 		return slices.ContainsFunc(starts, func(start []byte) bool {
 			return bytes.HasPrefix(segment, start) && (len(start) > 0 || len(segment) == 0)
 		})
@@ -333,7 +334,7 @@ func awaitMirrorDir[T any](ctx context.Context, dir string, open func() (T, erro
 
 // isMirrorServed reports whether a process serves dir. It asks, since a killed one leaves its address behind.
 func isMirrorServed(ctx context.Context, dir string) bool {
-	running, err := sidecar.DialControl(dir)
+	running, err := control.Dial(dir)
 	if err == nil {
 		_, err = running.Usage(ctx)
 	}

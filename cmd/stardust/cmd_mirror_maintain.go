@@ -9,7 +9,7 @@ import (
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
-	"github.com/stardustdb/stardust/gateway/sidecar"
+	"github.com/stardustdb/stardust/internal/gateway/control"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -24,7 +24,7 @@ status page, /status, with downloads and queues.`,
 		Example: `  stardust mirror status --upstream s3://bucket --dir /var/lib/mirror --json`,
 		Args:    requireArguments(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return f.withMaintainer(cmd.Context(), e, func(m sidecar.Maintainer) error {
+			return f.withMaintainer(cmd.Context(), e, func(m control.Maintainer) error {
 				stats, err := m.Usage(cmd.Context())
 				if err != nil {
 					return err
@@ -59,7 +59,7 @@ func newMirrorVerifyCommand(e *env) *cobra.Command {
 		Example: `  stardust mirror verify --upstream s3://bucket --dir /var/lib/mirror --repair`,
 		Args:    requireArguments(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return f.withMaintainer(cmd.Context(), e, func(m sidecar.Maintainer) error {
+			return f.withMaintainer(cmd.Context(), e, func(m control.Maintainer) error {
 				return verifyMirror(cmd.Context(), e, m, repair, compare)
 			})
 		},
@@ -70,10 +70,10 @@ func newMirrorVerifyCommand(e *env) *cobra.Command {
 	return cmd
 }
 
-func verifyMirror(ctx context.Context, e *env, m sidecar.Maintainer, repair, compare bool) error {
+func verifyMirror(ctx context.Context, e *env, m control.Maintainer, repair, compare bool) error {
 	check := m.Verify
 	if compare {
-		check = m.(sidecar.Comparer).Compare
+		check = m.Compare
 	}
 	found, err := check(ctx, repair) // what was found counts after an error too
 	good, bad, repaired := found.Whole, int64(len(found.Damaged)), int64(0)
@@ -114,7 +114,7 @@ func newMirrorScanCommand(e *env) *cobra.Command {
 		Example: `  stardust mirror scan --upstream s3://bucket --dir /var/lib/mirror`,
 		Args:    requireArguments(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return f.withMaintainer(cmd.Context(), e, func(m sidecar.Maintainer) error {
+			return f.withMaintainer(cmd.Context(), e, func(m control.Maintainer) error {
 				result, err := m.Scan(cmd.Context())
 				if err != nil {
 					return open.AboutStore(f.upstream, err)
@@ -150,7 +150,7 @@ func newMirrorEvictCommand(e *env) *cobra.Command {
 					return ui.Usage(err)
 				}
 			}
-			return f.withMaintainer(cmd.Context(), e, func(m sidecar.Maintainer) error {
+			return f.withMaintainer(cmd.Context(), e, func(m control.Maintainer) error {
 				removed, err := m.Evict(cmd.Context(), paths)
 				if removed > 0 || err == nil {
 					e.Printf("%s removed.\n", formatObjectCount(int64(removed)))

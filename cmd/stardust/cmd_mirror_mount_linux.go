@@ -9,7 +9,9 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/gateway/sidecar"
+	"github.com/stardustdb/stardust/internal/gateway/control"
 	"github.com/stardustdb/stardust/internal/gateway/storemount"
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/slatedb"
 )
@@ -88,12 +90,12 @@ func (f *mirrorMountFlags) run(ctx context.Context, e *env, dir string) error {
 	}
 	options := mirror.Options{
 		RemoteScanInterval: max(f.scan, 0), WithoutRemoteScan: f.scan < 0, Logger: e.ServiceLogger(),
-		WithoutVerification: f.unchecked, WriteOnce: f.promise.writeOnce, Immutable: slatedb.IsImmutable,
+		WithoutVerification: f.unchecked, WriteOnce: f.promise.writeOnce, Immutable: slateformat.IsImmutable,
 		StreamMisses: true, DetachDownloads: true, RecreateDir: true, ScanAcrossFolders: true, Retention: retentionOf(policy),
 		DiskTimeout: sidecar.DefaultDiskTimeout, MaxCopyDelay: sidecar.DefaultCopyDelay, ConfirmRecovered: f.policy.name != "slatedb",
 	}
 	return f.openWith(ctx, e, policy, options, func(m *mirror.Mirror) error {
-		defer sidecar.ServeControl(ctx, m, f.dir, options.Logger)()
+		defer control.Serve(ctx, m, f.dir, options.Logger)()
 		shown, err := storemount.New(m, dir, &storemount.Options{
 			Refresh: f.refresh, AllowOther: f.allowOther, Uses: append(localPaths(f.upstream), f.dir), Copies: m.Handle(), Log: options.Logger,
 		})

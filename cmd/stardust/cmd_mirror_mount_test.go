@@ -14,12 +14,12 @@ import (
 
 	"github.com/oklog/ulid/v2"
 
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/s3test"
 	"github.com/stardustdb/stardust/internal/testing/slatetest"
 	"github.com/stardustdb/stardust/objectstore"
-	"github.com/stardustdb/stardust/slatedb"
 )
 
 // A bucket on a real S3 server is mounted through its mirror. Repeated reads use the
@@ -76,13 +76,13 @@ func TestAMountMirrorsTheDatabasesThatMatchARootPattern(t *testing.T) {
 	need.Ask(t, need.FUSE)
 	dir := t.TempDir()
 	id := ulid.ULID{1}
-	manifest := &slatedb.Manifest{ID: 1, FormatVersion: 1, Initialized: true}
-	manifest.Root.L0 = []slatedb.SSTView{{ID: id, SST: &slatedb.SST{ID: id, FormatVersion: 1}}}
+	manifest := &slateformat.Manifest{ID: 1, FormatVersion: 1, Initialized: true}
+	manifest.Root.L0 = []slateformat.SSTView{{ID: id, SST: &slateformat.SST{ID: id, FormatVersion: 1}}}
 	wantCopies := map[objectstore.Path]int{"tenants/a": 1, "tenants/b": 1, "other": 0}
 	bucket := fstest.MapFS{}
 	for root := range wantCopies {
-		bucket[string(slatedb.ManifestPath(root, 1))] = &fstest.MapFile{Data: slatetest.EncodeManifest(manifest)}
-		bucket[string(slatedb.SSTPath(root, id))] = &fstest.MapFile{Data: []byte("rows")}
+		bucket[string(slateformat.ManifestPath(root, 1))] = &fstest.MapFile{Data: slatetest.EncodeManifest(manifest)}
+		bucket[string(slateformat.SSTPath(root, id))] = &fstest.MapFile{Data: []byte("rows")}
 	}
 	err := os.CopyFS(filepath.Join(dir, "up"), bucket)
 	if err != nil {

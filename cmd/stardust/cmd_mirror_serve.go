@@ -18,6 +18,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/gateway/s3"
 	"github.com/stardustdb/stardust/gateway/sidecar"
+	"github.com/stardustdb/stardust/internal/gateway/control"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -160,7 +161,7 @@ func serveMirror(ctx context.Context, e *env, f *serveFlags) (err error) {
 		return open.AboutStore(f.dir, err)
 	}
 	defer func() { err = cmp.Or(err, open.AboutStore(f.dir, s.Close(context.WithoutCancel(ctx)))) }()
-	defer sidecar.ServeControl(ctx, s.Mirror(), f.dir, options.Logger)()
+	defer control.Serve(ctx, s.Mirror(), f.dir, options.Logger)()
 	scheme := "http"
 	if serverOptions.TLS != nil {
 		scheme = "https"

@@ -27,7 +27,8 @@ import (
 	"github.com/oklog/ulid/v2"
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
-	"github.com/stardustdb/stardust/gateway/sidecar"
+	"github.com/stardustdb/stardust/internal/gateway/control"
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/slatetest"
@@ -35,7 +36,6 @@ import (
 	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"
-	"github.com/stardustdb/stardust/slatedb"
 )
 
 // The endpoint's own keys in these tests.
@@ -593,7 +593,7 @@ func TestACommandWaitsForAMirrorThatStartsOrStops(t *testing.T) {
 			tries++
 			switch {
 			case tries == 2 && starts:
-				t.Cleanup(sidecar.ServeControl(t.Context(), holder, dir, slog.New(slog.DiscardHandler)))
+				t.Cleanup(control.Serve(t.Context(), holder, dir, slog.New(slog.DiscardHandler)))
 			case tries == 2:
 				kit.Must(t, holder.Close())
 			}
@@ -629,16 +629,16 @@ func segmentedDatabase(t *testing.T) string {
 			t.Fatal(err)
 		}
 	}
-	tree := func(ssts int) (tree slatedb.Tree) {
+	tree := func(ssts int) (tree slateformat.Tree) {
 		for i := range ssts {
 			id := ulid.ULID{byte(ssts), 15: byte(i)}
-			tree.L0 = append(tree.L0, slatedb.SSTView{ID: id, SST: &slatedb.SST{ID: id}})
-			write(slatedb.Name{Root: "db", Kind: slatedb.KindCompacted, SST: id}.Path(), []byte("sst"))
+			tree.L0 = append(tree.L0, slateformat.SSTView{ID: id, SST: &slateformat.SST{ID: id}})
+			write(slateformat.Name{Root: "db", Kind: slateformat.KindCompacted, SST: id}.Path(), []byte("sst"))
 		}
 		return tree
 	}
-	write(slatedb.ManifestPath("db", 1), slatetest.EncodeManifest(&slatedb.Manifest{
-		FormatVersion: 2, Root: tree(1), SegmentExtractor: "day", Segments: []slatedb.Segment{
+	write(slateformat.ManifestPath("db", 1), slatetest.EncodeManifest(&slateformat.Manifest{
+		FormatVersion: 2, Root: tree(1), SegmentExtractor: "day", Segments: []slateformat.Segment{
 			{Prefix: []byte("20250101"), Tree: tree(2)}, {Prefix: []byte("20260101"), Tree: tree(4)}, {Prefix: []byte{0xff, 1}, Tree: tree(8)},
 		},
 	}))

@@ -15,8 +15,8 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/base/fileurl"
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/objectstore"
-	"github.com/stardustdb/stardust/slatedb"
 )
 
 func newSlateDBCommand(e *env) *cobra.Command {
@@ -65,7 +65,7 @@ func (f *slateFlags) withDatabase(ctx context.Context, e *env, url string, fn fu
 		at = locateSlateDB(ctx, e, url)
 	}
 	return e.WithStore(ctx, at.url, func(store objectstore.Store) error {
-		root, err := slatedb.FindRoot(ctx, store, at.name)
+		root, err := slateformat.FindRoot(ctx, store, at.name)
 		if err != nil {
 			return open.AboutStore(url, err)
 		}
@@ -87,7 +87,7 @@ func parseRoot(text string) (objectstore.Path, error) {
 }
 
 // withManifest calls fn with the manifest that the flags choose.
-func (f *slateFlags) withManifest(ctx context.Context, e *env, url string, fn func(objectstore.Path, *slatedb.Manifest) error) error {
+func (f *slateFlags) withManifest(ctx context.Context, e *env, url string, fn func(objectstore.Path, *slateformat.Manifest) error) error {
 	return f.withDatabase(ctx, e, url, func(store objectstore.Store, root objectstore.Path) error {
 		m, err := readManifest(ctx, store, root, f.id)
 		if err != nil {
@@ -98,15 +98,15 @@ func (f *slateFlags) withManifest(ctx context.Context, e *env, url string, fn fu
 }
 
 // readManifest reads the manifest of a number, the latest for 0.
-func readManifest(ctx context.Context, store objectstore.Store, root objectstore.Path, id uint64) (*slatedb.Manifest, error) {
+func readManifest(ctx context.Context, store objectstore.Store, root objectstore.Path, id uint64) (*slateformat.Manifest, error) {
 	if id == 0 {
-		return slatedb.LatestManifest(ctx, store, root)
+		return slateformat.LatestManifest(ctx, store, root)
 	}
-	return slatedb.ReadManifest(ctx, store, root, id)
+	return slateformat.ReadManifest(ctx, store, root, id)
 }
 
 // segmentName shows a segment's prefix: as text, or in hexadecimal.
-func segmentName(e *env, s slatedb.SegmentView) string {
+func segmentName(e *env, s slateformat.SegmentView) string {
 	if s.Prefix != nil {
 		return e.Name(*s.Prefix)
 	}
@@ -154,7 +154,7 @@ func divideAtEncodedParts(rawURL string) (divisions []slateLocation) {
 			name, _ = url.PathUnescape(name) // opening the URL reports what is wrong
 		}
 		first, _, _ := strings.Cut(name, "/")
-		if string(slatedb.RootOf(first)) != first {
+		if string(slateformat.RootOf(first)) != first {
 			divisions = append(divisions, slateLocation{base[:slash+1] + query, objectstore.Path(name)})
 		}
 	}
@@ -164,12 +164,12 @@ func divideAtEncodedParts(rawURL string) (divisions []slateLocation) {
 // hasSSTs reports whether a database there has an SST. Errors are left to the command's own calls.
 func (at slateLocation) hasSSTs(ctx context.Context, e *env) (found bool) {
 	_ = e.WithStore(ctx, at.url, func(store objectstore.Store) error {
-		root, err := slatedb.FindRoot(ctx, store, at.name)
+		root, err := slateformat.FindRoot(ctx, store, at.name)
 		if err != nil {
 			return err
 		}
-		for _, kind := range []slatedb.Kind{slatedb.KindCompacted, slatedb.KindWAL} {
-			folder := slatedb.Name{Root: slatedb.SSTRoot(root), Kind: kind}.Path().Parent()
+		for _, kind := range []slateformat.Kind{slateformat.KindCompacted, slateformat.KindWAL} {
+			folder := slateformat.Name{Root: slateformat.SSTRoot(root), Kind: kind}.Path().Parent()
 			for _, err := range store.List(ctx, &objectstore.ListOptions{Prefix: folder + "/"}) {
 				found = err == nil
 				return err
@@ -189,7 +189,7 @@ func newSlateDBManifestCommand(e *env) *cobra.Command {
   stardust slatedb manifest s3://bucket/db --id 42 --json`,
 		Args: requireArguments(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return f.withManifest(cmd.Context(), e, args[0], func(_ objectstore.Path, m *slatedb.Manifest) error {
+			return f.withManifest(cmd.Context(), e, args[0], func(_ objectstore.Path, m *slateformat.Manifest) error {
 				if f.json {
 					return e.PrintJSON(m.View())
 				}
@@ -202,7 +202,7 @@ func newSlateDBManifestCommand(e *env) *cobra.Command {
 	return cmd
 }
 
-func printManifest(e *env, v *slatedb.ManifestView) {
+func printManifest(e *env, v *slateformat.ManifestView) {
 	e.Printf("manifest %d, format version %d\n", v.ID, v.FormatVersion)
 	e.Printf("%s\n", ui.Plural(int64(len(v.SSTs)), "SST", "SSTs"))
 	for _, id := range v.SSTs {
@@ -228,7 +228,7 @@ func newSlateDBSSTsCommand(e *env) *cobra.Command {
 		Example: `  stardust slatedb ssts s3://bucket/db`,
 		Args:    requireArguments(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return f.withManifest(cmd.Context(), e, args[0], func(root objectstore.Path, m *slatedb.Manifest) error {
+			return f.withManifest(cmd.Context(), e, args[0], func(root objectstore.Path, m *slateformat.Manifest) error {
 				resolver := m.Resolver(root)
 				for _, id := range m.SSTs() {
 					path := resolver.SSTPath(id).String()
@@ -260,7 +260,7 @@ func newSlateDBCheckpointsCommand(e *env) *cobra.Command {
 		Example: `  stardust slatedb checkpoints s3://bucket/db`,
 		Args:    requireArguments(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return f.withManifest(cmd.Context(), e, args[0], func(_ objectstore.Path, m *slatedb.Manifest) error {
+			return f.withManifest(cmd.Context(), e, args[0], func(_ objectstore.Path, m *slateformat.Manifest) error {
 				view := m.View()
 				if !f.json {
 					printCheckpoints(e, view.Checkpoints)
@@ -279,7 +279,7 @@ func newSlateDBCheckpointsCommand(e *env) *cobra.Command {
 	return cmd
 }
 
-func printCheckpoints(e *env, checkpoints []slatedb.CheckpointView) {
+func printCheckpoints(e *env, checkpoints []slateformat.CheckpointView) {
 	for _, c := range checkpoints {
 		expires, name := "never expires", ""
 		if c.ExpireTimeS != nil {
@@ -319,14 +319,14 @@ func newSlateDBCompactionsCommand(e *env) *cobra.Command {
 	return cmd
 }
 
-func readCompactions(ctx context.Context, store objectstore.Store, root objectstore.Path, id uint64) (*slatedb.Compactions, error) {
+func readCompactions(ctx context.Context, store objectstore.Store, root objectstore.Path, id uint64) (*slateformat.Compactions, error) {
 	if id == 0 {
-		return slatedb.LatestCompactions(ctx, store, root)
+		return slateformat.LatestCompactions(ctx, store, root)
 	}
-	return slatedb.ReadCompactions(ctx, store, root, id)
+	return slateformat.ReadCompactions(ctx, store, root, id)
 }
 
-func printCompactions(e *env, v *slatedb.CompactionsView) {
+func printCompactions(e *env, v *slateformat.CompactionsView) {
 	e.Printf("compactions %d, format version %d, compactor epoch %d\n", v.ID, v.FormatVersion, v.CompactorEpoch)
 	for _, c := range v.Compactions {
 		e.Printf("  %s  %-10s %s, %s\n", c.ID, c.Status,
@@ -351,15 +351,15 @@ func newSlateDBDiffCommand(e *env) *cobra.Command {
 				}
 			}
 			return f.withDatabase(cmd.Context(), e, args[0], func(store objectstore.Store, root objectstore.Path) error {
-				a, err := slatedb.ReadManifest(cmd.Context(), store, root, ids[0])
+				a, err := slateformat.ReadManifest(cmd.Context(), store, root, ids[0])
 				if err != nil {
 					return err
 				}
-				b, err := slatedb.ReadManifest(cmd.Context(), store, root, ids[1])
+				b, err := slateformat.ReadManifest(cmd.Context(), store, root, ids[1])
 				if err != nil {
 					return err
 				}
-				d := slatedb.Diff(a, b)
+				d := slateformat.Diff(a, b)
 				if f.json {
 					return e.PrintJSON(d)
 				}
@@ -372,7 +372,7 @@ func newSlateDBDiffCommand(e *env) *cobra.Command {
 	return cmd
 }
 
-func printManifestDiff(e *env, d *slatedb.ManifestDiff) {
+func printManifestDiff(e *env, d *slateformat.ManifestDiff) {
 	for _, id := range d.RemovedSSTs {
 		e.Printf("- SST %s\n", id)
 	}
@@ -420,7 +420,7 @@ all five.`,
 		Args:    requireArguments(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return f.withDatabase(cmd.Context(), e, args[0], func(store objectstore.Store, root objectstore.Path) error {
-				report, err := slatedb.Usage(cmd.Context(), store, root, e.Now())
+				report, err := slateformat.Usage(cmd.Context(), store, root, e.Now())
 				if err != nil {
 					return err
 				}
@@ -442,11 +442,11 @@ all five.`,
 	return cmd
 }
 
-func printUsage(e *env, r *slatedb.UsageReport, size *sizeFormat) {
+func printUsage(e *env, r *slateformat.UsageReport, size *sizeFormat) {
 	e.Printf("%-10s %8s %14s\n", "", "SSTS", "SIZE")
 	for _, line := range []struct {
 		name   string
-		amount slatedb.Amount
+		amount slateformat.Amount
 	}{
 		{"live", r.Live},
 		{"retained", r.Retained},

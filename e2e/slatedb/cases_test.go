@@ -6,10 +6,10 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/s3test"
 	"github.com/stardustdb/stardust/internal/testing/slatenode"
-	"github.com/stardustdb/stardust/slatedb"
 )
 
 const boundary = "db/gc/manifest.boundary"
@@ -36,7 +36,7 @@ func readersAndCollector(r *rig) {
 	w := s.worker()
 	w.open("db", quietSettings()).write(0, rows, 1).shutdown()
 	kept := args{"checkpoint": w.do("checkpoint", at("db", nil)).Text}
-	old := string(slatedb.SSTPath("db", r.manifest("db").SSTs()[0]))
+	old := string(slateformat.SSTPath("db", r.manifest("db").SSTs()[0]))
 	settings := smallSettings()
 	settings["compactor_options.checkpoint_lifetime"] = "5s"
 	w.open("db", settings).write(0, rows, 2)
@@ -112,7 +112,7 @@ func walBucket(r *rig) {
 	w.do("open", opening)
 	w.wantRows(110, 1)
 	s.wantLocalReads()
-	if r.has(slatedb.WALPath("db", 1)) {
+	if r.has(slateformat.WALPath("db", 1)) {
 		r.Error("the WAL is in the database's bucket")
 	}
 }
@@ -123,7 +123,7 @@ func (r *rig) collectPast(id uint64) {
 	settings := quietSettings()
 	settings["garbage_collector_options"] = args{"manifest_options": args{"interval": "300ms", "min_age": "1s"}}
 	w := r.direct().open("db", settings).write(0, 10, 1).write(0, 10, 1)
-	eventually(r.T, "old manifests are collected", func() bool { return r.has(boundary) && !r.has(slatedb.ManifestPath("db", id+1)) })
+	eventually(r.T, "old manifests are collected", func() bool { return r.has(boundary) && !r.has(slateformat.ManifestPath("db", id+1)) })
 	w.shutdown()
 }
 

@@ -7,7 +7,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/stardustdb/stardust/slatedb"
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 )
 
 // A full disk and a bucket that is down are in slatedb_test.go.
@@ -61,7 +61,7 @@ func faultsOfTheDirectory(r *rig) {
 
 func lostSST(r *rig) {
 	r.direct().open("db", quietSettings()).write(0, 100, 1).write(100, 110, 1).shutdown()
-	r.must(r.store.Delete(r.Context(), slatedb.SSTPath("db", r.manifest("db").Root.L0[0].SST.ID)))
+	r.must(r.store.Delete(r.Context(), slateformat.SSTPath("db", r.manifest("db").Root.L0[0].SST.ID)))
 	s := r.sidecar()
 	got := s.worker().open("db", quietSettings()).do("get", args{"keys": span(0, 100, 7), "generation": 1, "size": size})
 	if len(got.Bad) > 0 || s.counters().State != "degraded" {

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/objectstore"
-	"github.com/stardustdb/stardust/slatedb"
 )
 
 var record = flag.Bool("record", false, "write the fixtures in "+fixtures+" and "+sstFixtures)
@@ -32,9 +32,9 @@ func codecs(r *rig) {
 		w.do("flush", nil)
 		w.shutdown()
 		root := objectstore.Path(name)
-		data, _, err := objectstore.ReadAll(r.Context(), r.store, slatedb.SSTPath(root, r.manifest(root).SSTs()[0]))
+		data, _, err := objectstore.ReadAll(r.Context(), r.store, slateformat.SSTPath(root, r.manifest(root).SSTs()[0]))
 		r.must(err)
-		if err := (slatedb.Inspector{}).Inspect(bytes.NewReader(data), int64(len(data))); err != nil {
+		if err := (slateformat.Inspector{}).Inspect(bytes.NewReader(data), int64(len(data))); err != nil {
 			r.Errorf("%s: %v", name, err)
 		}
 		if *record {
@@ -49,8 +49,8 @@ func (r *rig) compareFormats(w *worker, root, fixture string) {
 	r.Helper()
 	for object, err := range r.store.List(r.Context(), &objectstore.ListOptions{Prefix: root + "/"}) {
 		r.must(err)
-		name, _ := slatedb.ParseName(object.Path)
-		if name.Kind != slatedb.KindManifest && name.Kind != slatedb.KindCompactions {
+		name, _ := slateformat.ParseName(object.Path)
+		if name.Kind != slateformat.KindManifest && name.Kind != slateformat.KindCompactions {
 			continue
 		}
 		data, _, err := objectstore.ReadAll(r.Context(), r.store, object.Path)
@@ -91,7 +91,7 @@ func wantDescription(t *testing.T, name string, data []byte, want string) {
 }
 
 func describeManifest(data []byte) ([]string, error) {
-	m, err := slatedb.DecodeManifest(data)
+	m, err := slateformat.DecodeManifest(data)
 	if err != nil {
 		return nil, err
 	}
@@ -117,7 +117,7 @@ func describeManifest(data []byte) ([]string, error) {
 }
 
 func describeCompactions(data []byte) ([]string, error) {
-	all, err := slatedb.DecodeCompactions(data)
+	all, err := slateformat.DecodeCompactions(data)
 	if err != nil {
 		return nil, err
 	}

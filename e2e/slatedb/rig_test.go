@@ -6,13 +6,13 @@ import (
 	"net/http"
 	"testing"
 
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/peertest"
 	"github.com/stardustdb/stardust/internal/testing/s3test"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/s3"
-	"github.com/stardustdb/stardust/slatedb"
 )
 
 // rig is an S3 server with an empty bucket.
@@ -68,9 +68,9 @@ func (r *rig) direct() *worker {
 	return newWorker(r.T, r.server.Endpoint, s3test.AccessKey, s3test.SecretKey)
 }
 
-func (r *rig) manifest(root objectstore.Path) *slatedb.Manifest {
+func (r *rig) manifest(root objectstore.Path) *slateformat.Manifest {
 	r.Helper()
-	m, err := slatedb.LatestManifest(r.Context(), r.store, root)
+	m, err := slateformat.LatestManifest(r.Context(), r.store, root)
 	r.must(err)
 	return m
 }
@@ -95,10 +95,10 @@ func (s *sidecar) wantLocalReads() {
 }
 
 // hasExactly reports whether the copies are those of some SSTs of the database "db".
-func (s *sidecar) hasExactly(views iter.Seq[*slatedb.SSTView]) bool {
+func (s *sidecar) hasExactly(views iter.Seq[*slateformat.SSTView]) bool {
 	wanted := map[string]bool{}
 	for view := range views {
-		wanted[string(slatedb.SSTPath("db", view.SST.ID))] = true
+		wanted[string(slateformat.SSTPath("db", view.SST.ID))] = true
 	}
 	return maps.EqualFunc(wanted, s.localObjects(), func(bool, string) bool { return true })
 }

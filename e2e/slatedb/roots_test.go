@@ -6,8 +6,8 @@ import (
 	"os/exec"
 	"strings"
 
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/internal/testing/s3test"
-	"github.com/stardustdb/stardust/slatedb"
 )
 
 // run runs a command of the program that must succeed, and returns its output.
@@ -30,7 +30,7 @@ func (r *rig) url(path string) string {
 
 func encodedRoots(r *rig) {
 	for _, name := range []string{"bücher", "team/~a/db[1]/100%"} {
-		root := string(slatedb.RootOf(name))
+		root := string(slateformat.RootOf(name))
 		named, rootless := r.sidecar("--root", name), r.sidecar("--policy", "slatedb")
 		named.worker().open(name, quietSettings()).write(0, 10, 1).wantRows(10, 1).shutdown()
 		for _, s := range []*sidecar{named, rootless, r.sidecar("--root", root)} {

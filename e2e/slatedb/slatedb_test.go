@@ -8,11 +8,11 @@ import (
 	"regexp"
 	"testing"
 
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/peertest"
 	"github.com/stardustdb/stardust/internal/testing/s3test"
 	"github.com/stardustdb/stardust/objectstore/file"
-	"github.com/stardustdb/stardust/slatedb"
 )
 
 // accessLog is the upstream's log of requests.
@@ -130,7 +130,7 @@ func sortedRuns(t *testing.T, upstream *s3test.Server) int {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m, err := slatedb.LatestManifest(t.Context(), store, "db")
+	m, err := slateformat.LatestManifest(t.Context(), store, "db")
 	if err != nil {
 		return 0 // collected while it was read
 	}

@@ -9,11 +9,11 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/peertest"
 	"github.com/stardustdb/stardust/internal/testing/s3test"
 	"github.com/stardustdb/stardust/objectstore"
-	"github.com/stardustdb/stardust/slatedb"
 )
 
 // tenantRowSize is the length of the values. It is small since every byte costs the worker time.
@@ -188,7 +188,7 @@ func (s *service) checkCommands(clone *tenant) {
 		for _, id := range m.SSTs() {
 			path := m.Resolver(objectstore.Path(t.root)).SSTPath(id)
 			needed[path] = true
-			name, _ := slatedb.ParseName(path)
+			name, _ := slateformat.ParseName(path)
 			if t == clone && string(name.Root) == clone.root {
 				s.Errorf("the clone does not share %s", path)
 			}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -15,7 +16,7 @@ import (
 // was replaced or deleted.
 func (s *Store) Get(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	result, _, err := s.get(ctx, path, options, s.recordAt)
-	return result, s.wrapError(objectstore.OpGet, path, err)
+	return result, s.wrapError(storeop.Get, path, err)
 }
 
 // versionFinder returns a record of an object's version, "" being the latest, and a tree that has it.

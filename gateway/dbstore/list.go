@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -26,7 +27,7 @@ func (s *Store) List(ctx context.Context, options *objectstore.ListOptions) iter
 			err = l.run()
 		}
 		if err != nil && !errors.Is(err, errStop) {
-			yield(objectstore.ObjectMeta{}, s.wrapError(objectstore.OpList, objectstore.Path(options.Prefix), err))
+			yield(objectstore.ObjectMeta{}, s.wrapError(storeop.List, objectstore.Path(options.Prefix), err))
 		}
 	}
 }
@@ -52,7 +53,7 @@ func (s *Store) ListWithDelimiter(ctx context.Context, options *objectstore.List
 		err = l.run()
 	}
 	if err != nil {
-		return nil, s.wrapError(objectstore.OpList, objectstore.Path(options.Prefix), err)
+		return nil, s.wrapError(storeop.List, objectstore.Path(options.Prefix), err)
 	}
 	return result, nil
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	fileattributes "github.com/stardustdb/stardust/internal/base/attributes"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -55,7 +56,7 @@ func (s *Store) PutMultipart(ctx context.Context, path objectstore.Path, options
 
 // CreateMultipart implements objectstore.MultipartStore.
 func (s *Store) CreateMultipart(ctx context.Context, path objectstore.Path, options *objectstore.MultipartOptions) (string, error) {
-	const op = objectstore.OpCreateMultipart
+	const op = storeop.CreateMultipart
 	if options == nil {
 		options = &objectstore.MultipartOptions{}
 	}
@@ -91,7 +92,7 @@ func (u *uploads) find(path objectstore.Path, id string) (*upload, error) {
 func (s *Store) UploadPart(ctx context.Context, path objectstore.Path, id string, number int, body objectstore.Body) (objectstore.Part, error) {
 	p, err := s.uploadPart(ctx, path, id, number, body)
 	if err != nil {
-		return objectstore.Part{}, s.wrapError(objectstore.OpUploadPart, path, err)
+		return objectstore.Part{}, s.wrapError(storeop.UploadPart, path, err)
 	}
 	return objectstore.Part{Number: p.Number, ETag: p.ETag, Size: p.Size}, nil
 }
@@ -145,7 +146,7 @@ func (s *Store) CompleteMultipart(ctx context.Context, path objectstore.Path, id
 	}
 	result, err := s.completeUpload(ctx, path, id, parts, options)
 	if err != nil {
-		return nil, s.wrapError(objectstore.OpCompleteMultipart, path, err)
+		return nil, s.wrapError(storeop.CompleteMultipart, path, err)
 	}
 	return result, nil
 }
@@ -233,7 +234,7 @@ func (s *Store) AbortMultipart(_ context.Context, path objectstore.Path, id stri
 		delete(s.uploads.byID, id)
 		u.scratch.Release()
 	}
-	return s.wrapError(objectstore.OpAbortMultipart, path, err)
+	return s.wrapError(storeop.AbortMultipart, path, err)
 }
 
 // ListParts implements objectstore.MultipartStore.
@@ -247,7 +248,7 @@ func (s *Store) ListParts(_ context.Context, path objectstore.Path, id string) i
 		}
 		s.uploads.mu.Unlock()
 		if err != nil {
-			yield(objectstore.Part{}, s.wrapError(objectstore.OpListParts, path, err))
+			yield(objectstore.Part{}, s.wrapError(storeop.ListParts, path, err))
 			return
 		}
 		for _, p := range parts {

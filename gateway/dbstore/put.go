@@ -15,6 +15,7 @@ import (
 	"github.com/stardustdb/stardust"
 	fileattributes "github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/internal/base/status"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -25,7 +26,7 @@ func (s *Store) Put(ctx context.Context, path objectstore.Path, body objectstore
 	}
 	err := errors.Join(checkKeys(ctx, path), options.Mode.Validate(options.UpdateVersion), body.Validate())
 	if err != nil {
-		return nil, s.wrapError(objectstore.OpPut, path, err)
+		return nil, s.wrapError(storeop.Put, path, err)
 	}
 	write := objectWrite{
 		path: path, mode: options.Mode, update: options.UpdateVersion,
@@ -36,7 +37,7 @@ func (s *Store) Put(ctx context.Context, path objectstore.Path, body objectstore
 	if isCopy {
 		write.copied, err = from.attributesBeyondS3()
 		if err != nil {
-			return nil, s.wrapError(objectstore.OpPut, path, err)
+			return nil, s.wrapError(storeop.Put, path, err)
 		}
 	}
 	result, err := s.write(ctx, write, func(to *writeTarget) (stardust.Record, error) {
@@ -46,7 +47,7 @@ func (s *Store) Put(ctx context.Context, path objectstore.Path, body objectstore
 		return s.upload(ctx, to, &exactSizeReader{r: content, left: body.Size()})
 	}, body.Size())
 	if err != nil {
-		return nil, s.wrapError(objectstore.OpPut, path, err)
+		return nil, s.wrapError(storeop.Put, path, err)
 	}
 	return result, nil
 }
@@ -179,7 +180,7 @@ func (e *exactSizeReader) Read(p []byte) (int, error) {
 // Copy implements objectstore.Store. No byte of the content moves.
 func (s *Store) Copy(ctx context.Context, from, to objectstore.Path, options *objectstore.CopyOptions) error {
 	_, err := s.copy(ctx, from, to, options)
-	return s.wrapError(objectstore.OpCopy, from, err)
+	return s.wrapError(storeop.Copy, from, err)
 }
 
 // copy copies an object, and returns the source's ETag.
@@ -275,5 +276,5 @@ func (s *Store) Rename(ctx context.Context, from, to objectstore.Path, options *
 			err = nil // another writer has deleted or replaced the source
 		}
 	}
-	return s.wrapError(objectstore.OpRename, from, err)
+	return s.wrapError(storeop.Rename, from, err)
 }

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/gateway/s3"
 	"github.com/stardustdb/stardust/internal/gateway/committed"
 	"github.com/stardustdb/stardust/internal/gateway/public"
+	"github.com/stardustdb/stardust/internal/gateway/s3store"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -47,9 +47,9 @@ var (
 	_ objectstore.TagReader          = (*Store)(nil)
 	_ objectstore.VersionedStore     = (*Store)(nil)
 	_ objectstore.ConditionalDeleter = (*Store)(nil)
-	_ s3.TagStore                    = (*Store)(nil)
-	_ s3.EncryptedStore              = (*Store)(nil)
-	_ s3.MarkerStore                 = (*Store)(nil)
+	_ s3store.TagStore               = (*Store)(nil)
+	_ s3store.EncryptedStore         = (*Store)(nil)
+	_ s3store.MarkerStore            = (*Store)(nil)
 )
 
 // New returns the Store of a directory, by its path from the root; "" is the root.
@@ -86,7 +86,7 @@ func (s *Store) wrapError(op string, path objectstore.Path, err error) error {
 func withStoreSentinel(err error) error {
 	var own *stardust.Error
 	if errors.Is(err, stardust.StatusOutOfMemory) || public.IsOverload(err) {
-		return objectstore.Transient(fmt.Errorf("%w: %w", s3.ErrBusy, err), 0)
+		return objectstore.Transient(fmt.Errorf("%w: %w", s3store.ErrBusy, err), 0)
 	}
 	if !errors.As(err, &own) {
 		return err
@@ -181,7 +181,7 @@ func checkPath(path objectstore.Path) error {
 
 // invalidKey returns an ErrInvalidPath whose reason S3 clients are told.
 func invalidKey(format string, args ...any) error {
-	return &s3.KeyError{Err: objectstore.ErrInvalidPath, Reason: fmt.Sprintf(format, args...)}
+	return &s3store.KeyError{Err: objectstore.ErrInvalidPath, Reason: fmt.Sprintf(format, args...)}
 }
 
 // kindConflictError returns the ErrUnsupported of a key that another node is in the way of: a file in place of one of
@@ -199,9 +199,9 @@ func (s *Store) kindConflictError(tree stardust.Tree, path objectstore.Path) err
 		case err != nil:
 			return nil
 		case !isLast && !isDirectory:
-			return &s3.KeyError{Err: objectstore.ErrUnsupported, Reason: fmt.Sprintf("%q is a file, and %s", path[:end], rule)}
+			return &s3store.KeyError{Err: objectstore.ErrUnsupported, Reason: fmt.Sprintf("%q is a file, and %s", path[:end], rule)}
 		case isLast && isDirectory && !isFolder(path):
-			return &s3.KeyError{Err: objectstore.ErrUnsupported, Reason: fmt.Sprintf("%q is a directory, and %s", path, rule)}
+			return &s3store.KeyError{Err: objectstore.ErrUnsupported, Reason: fmt.Sprintf("%q is a directory, and %s", path, rule)}
 		}
 	}
 	return nil

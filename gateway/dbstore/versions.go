@@ -10,10 +10,11 @@ import (
 	"strings"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/gateway/s3"
 	"github.com/stardustdb/stardust/internal/gateway/grant"
+	"github.com/stardustdb/stardust/internal/gateway/s3store"
 	"github.com/stardustdb/stardust/internal/history/reads"
 	"github.com/stardustdb/stardust/internal/inside"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -26,9 +27,9 @@ func (s *Store) Versions(ctx context.Context, options *objectstore.ListOptions) 
 	}
 	return func(yield func([]objectstore.ObjectVersion, error) bool) {
 		l := versionLister{store: s, keyRange: keyRange{options.Prefix, options.Offset}, yield: yield}
-		l.isEnough, _ = objectstore.ExtensionOf[s3.EnoughVersions](options.Extensions)
+		l.isEnough, _ = objectstore.ExtensionOf[s3store.EnoughVersions](options.Extensions)
 		if err := l.run(ctx); err != nil && !errors.Is(err, errStop) {
-			yield(nil, s.wrapError(objectstore.OpVersions, objectstore.Path(options.Prefix), err))
+			yield(nil, s.wrapError(storeop.Versions, objectstore.Path(options.Prefix), err))
 		}
 	}
 }
@@ -40,7 +41,7 @@ type versionLister struct {
 	tree  stardust.Tree
 	yield func([]objectstore.ObjectVersion, error) bool
 	// isEnough, if not nil, ends the list of a key's versions early.
-	isEnough s3.EnoughVersions
+	isEnough s3store.EnoughVersions
 }
 
 func (l *versionLister) run(ctx context.Context) (err error) {
@@ -268,7 +269,7 @@ func (s *Store) deleteMarkerAt(now stardust.Tree, key objectstore.Path, revision
 }
 
 // listVersions returns each version and delete marker of a key once, the latest first. isEnough may be nil.
-func (s *Store) listVersions(now stardust.Tree, key objectstore.Path, h stardust.PathHistory, isEnough s3.EnoughVersions) (list []objectstore.ObjectVersion, _ error) {
+func (s *Store) listVersions(now stardust.Tree, key objectstore.Path, h stardust.PathHistory, isEnough s3store.EnoughVersions) (list []objectstore.ObjectVersion, _ error) {
 	var shown []pathVersion // parallel to list
 	index := make(map[string]int)
 	for v, err := range s.versionsOf(now, key, h) {

@@ -14,6 +14,7 @@ import (
 	"github.com/stardustdb/stardust/gateway/s3/internal/checksum"
 	"github.com/stardustdb/stardust/gateway/s3/internal/document"
 	"github.com/stardustdb/stardust/internal/gateway/s3err"
+	"github.com/stardustdb/stardust/internal/gateway/s3store"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -266,7 +267,7 @@ func (x copyOps) copyByStreaming(c copyJob) (version string, err error) {
 		return "", err
 	}
 	// Read the tags before opening the body: a Store may allow only one read at a time.
-	_, tagged := c.from.store.(TagStore)
+	_, tagged := c.from.store.(s3store.TagStore)
 	if !c.replaceTags && !tagged && c.get.Version == "" {
 		// A Store without tags has none to copy, and those of older versions are not known.
 		if c.put.Tags, err = x.tagsOf(c.from, c.path); err != nil && !errors.Is(err, objectstore.ErrUnsupported) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/stardustdb/stardust/gateway/s3/internal/document"
 	"github.com/stardustdb/stardust/internal/gateway/s3err"
+	"github.com/stardustdb/stardust/internal/gateway/s3store"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -206,7 +207,7 @@ func (x deleteOps) deleteIf(store objectstore.Store, path objectstore.Path, c de
 		return unsupportedHeaderFailure("If-Match")
 	}
 	etag, err := x.checkCondition(path, c)
-	_, isDatabase := x.bucket.store.(MarkerStore)
+	_, isDatabase := x.bucket.store.(s3store.MarkerStore)
 	if isDatabase && errors.Is(err, objectstore.ErrNotFound) {
 		// A replica's reads may lag, but its deletes do not. So ask again, with a delete whose condition matches no
 		// object.
@@ -244,7 +245,7 @@ func (x deleteOps) checkCondition(path objectstore.Path, c deleteCondition) (eta
 // repeated, unless versioning was enabled and a delete marker fails the condition. Other Stores
 // may stand for a bucket elsewhere, whose answer to If-Match is passed on.
 func (x deleteOps) answerMissing(path objectstore.Path, c deleteCondition, notFound error) error {
-	store, ok := x.bucket.store.(MarkerStore)
+	store, ok := x.bucket.store.(s3store.MarkerStore)
 	if !ok && c.etag != "" {
 		return notFound
 	}

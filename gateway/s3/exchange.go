@@ -13,6 +13,7 @@ import (
 	"github.com/stardustdb/stardust/gateway/s3/internal/document"
 	"github.com/stardustdb/stardust/internal/gateway/latest"
 	"github.com/stardustdb/stardust/internal/gateway/s3err"
+	"github.com/stardustdb/stardust/internal/gateway/s3store"
 	"github.com/stardustdb/stardust/internal/gateway/unread"
 	"github.com/stardustdb/stardust/internal/store/retry"
 	"github.com/stardustdb/stardust/internal/store/uploads"
@@ -202,23 +203,6 @@ func (x *exchange) writeFailure(failure *Failure) {
 // from an [s3err.Row], to choose what a client sees.
 type Failure = s3err.Failure
 
-// ErrBusy is for a Store to wrap when it has too much to do: the client gets SlowDown.
-var ErrBusy = errors.New("the store is busy")
-
-// KeyError is for a Store to return when it cannot hold a key. Unlike a Store's other errors, it tells the client why.
-type KeyError struct {
-	// Err is or wraps the error of package objectstore that chooses S3's error code.
-	Err error
-	// Reason names nothing but the key and its parts. It has no capital and no full stop.
-	Reason string
-}
-
-// Error implements error.
-func (e *KeyError) Error() string { return e.Err.Error() + ": " + e.Reason }
-
-// Unwrap returns Err.
-func (e *KeyError) Unwrap() error { return e.Err }
-
 // asFailure turns an error of a Store, of a body or of this package into what
 // the client is told. Its cause stays in the chain for the log.
 //
@@ -255,7 +239,7 @@ func asFailure(err error) *Failure {
 		{objectstore.ErrInvalidPart, s3err.InvalidPart},
 		{objectstore.ErrInvalidOption, s3err.ArgumentUnfit},
 		{objectstore.ErrNoSpace, s3err.NoSpace},
-		{ErrBusy, s3err.BehindTooSlow},
+		{s3store.ErrBusy, s3err.BehindTooSlow},
 		{objectstore.ErrClosed, s3err.ShuttingDown},
 		{context.DeadlineExceeded, s3err.BehindTooSlow},
 		{os.ErrDeadlineExceeded, s3err.BehindTooSlow},
@@ -266,7 +250,7 @@ func asFailure(err error) *Failure {
 		}
 	}
 	failure := row.Wrap(err)
-	refused, ok := errors.AsType[*KeyError](err)
+	refused, ok := errors.AsType[*s3store.KeyError](err)
 	if ok {
 		failure.Message = strings.TrimSuffix(failure.Message, ".") + ": " + refused.Reason + "."
 	}

@@ -21,6 +21,8 @@ import (
 	"github.com/stardustdb/stardust/internal/gateway/inert"
 	"github.com/stardustdb/stardust/internal/gateway/s3err"
 	"github.com/stardustdb/stardust/internal/store/retry"
+	"github.com/stardustdb/stardust/internal/store/s3pass"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -50,7 +52,7 @@ func (x forwardOps) forwardObject() error {
 	for _, owner := range request.Header["X-Amz-Expected-Bucket-Owner"] {
 		x.h.provenOwner.Store(owner)
 	}
-	if request.Op == objectstore.OpGet || request.Op == objectstore.OpHead {
+	if request.Op == storeop.Get || request.Op == storeop.Head {
 		return x.relay(response)
 	}
 	answer, err := x.receiveDocument(response)
@@ -106,51 +108,51 @@ func (x forwardOps) objectRequest() (*objectstore.S3Request, error) {
 func (x forwardOps) objectOp() string {
 	switch x.operation {
 	case "GetObject", "GetObject?part", "GetObject?torrent", "POSTObject?select":
-		return objectstore.OpGet
+		return storeop.Get
 	case "HeadObject":
-		return objectstore.OpHead
+		return storeop.Head
 	case "PutObject":
-		return objectstore.OpPut
+		return storeop.Put
 	case "CopyObject":
-		return objectstore.OpCopy
+		return storeop.Copy
 	case "DeleteObject":
-		return objectstore.OpDelete
+		return storeop.Delete
 	case "GetObject?tagging":
-		return objectstore.OpTags
+		return storeop.Tags
 	case "CreateMultipartUpload":
-		return objectstore.OpCreateMultipart
+		return storeop.CreateMultipart
 	case "UploadPart", "UploadPartCopy":
-		return objectstore.OpUploadPart
+		return storeop.UploadPart
 	case "CompleteMultipartUpload":
-		return objectstore.OpCompleteMultipart
+		return storeop.CompleteMultipart
 	case "AbortMultipartUpload":
-		return objectstore.OpAbortMultipart
+		return storeop.AbortMultipart
 	case "ListParts":
-		return objectstore.OpListParts
+		return storeop.ListParts
 	}
 	return x.settingOp()
 }
 
 func (x forwardOps) settingOp() string {
 	if x.r.Method == http.MethodGet || x.r.Method == http.MethodHead {
-		return objectstore.OpGetSetting
+		return storeop.GetSetting
 	}
-	return objectstore.OpSetSetting
+	return storeop.SetSetting
 }
 
 // invalidateAfter tells the Upstream what a request for an object may have done to it.
 func (x forwardOps) invalidateAfter(request *objectstore.S3Request, err error) {
 	switch request.Op {
-	case objectstore.OpDelete:
+	case storeop.Delete:
 		if err == nil && !x.query.Has("versionId") {
 			x.upstream().Deleted(x.context(), x.path)
 			return
 		}
-	case objectstore.OpSetSetting:
+	case storeop.SetSetting:
 		if err != nil && slices.ContainsFunc([]string{"acl", "legal-hold", "restore", "retention", "tagging"}, x.query.Has) {
 			return // even if it was applied, the bytes are the same
 		}
-	case objectstore.OpPut, objectstore.OpCopy, objectstore.OpCompleteMultipart:
+	case storeop.Put, storeop.Copy, storeop.CompleteMultipart:
 	default:
 		return
 	}
@@ -163,7 +165,7 @@ func (x forwardOps) reportETagOfRead(response *objectstore.S3Response, err error
 		return
 	}
 	ofObject := x.operation == "GetObject" || x.operation == "HeadObject"
-	refusal, refused := errors.AsType[*objectstore.S3Error](err)
+	refusal, refused := errors.AsType[*s3pass.Error](err)
 	switch {
 	case ofObject && errors.Is(err, objectstore.ErrNotFound):
 		x.upstream().CompareETag(x.path, "")
@@ -186,7 +188,7 @@ func (x forwardOps) reportETagOfAttributes(answer []byte) {
 }
 
 func (x forwardOps) isUnsignedChange() bool {
-	return x.identity.AccessKey == "" && x.settingOp() == objectstore.OpSetSetting
+	return x.identity.AccessKey == "" && x.settingOp() == storeop.SetSetting
 }
 
 // forwardSetting forwards a request for a setting of the bucket.
@@ -304,14 +306,14 @@ func (x forwardOps) upstreamCopySource(header string) (string, error) {
 // memory back.
 func (x forwardOps) attachBody(request *objectstore.S3Request) (release func(), err error) {
 	_, copied := request.Header["X-Amz-Copy-Source"]
-	if copied || request.Op == objectstore.OpCreateMultipart || x.r.Method != http.MethodPut && x.r.Method != http.MethodPost {
+	if copied || request.Op == storeop.CreateMultipart || x.r.Method != http.MethodPut && x.r.Method != http.MethodPost {
 		return func() {}, nil
 	}
 	limit, lookup := int64(maxDocument), x.lookupHeader
 	switch {
-	case request.Op == objectstore.OpPut, request.Op == objectstore.OpUploadPart, x.isUnknownChange():
+	case request.Op == storeop.Put, request.Op == storeop.UploadPart, x.isUnknownChange():
 		limit = x.options.MaxPutSize
-	case request.Op == objectstore.OpCompleteMultipart:
+	case request.Op == storeop.CompleteMultipart:
 		lookup = func(string) (string, bool) { return "", false } // a completion's checksum headers describe the object, not the body
 	}
 	p, err := x.openPayloadWith(limit, lookup)
@@ -436,7 +438,7 @@ func (x forwardOps) withClientNames(answer []byte) rename.Result {
 
 // relayedFailure returns the Upstream's own refusal if that is what err says, and else nil.
 func (x *exchange) relayedFailure(err error) *Failure {
-	refusal, ok := errors.AsType[*objectstore.S3Error](err)
+	refusal, ok := errors.AsType[*s3pass.Error](err)
 	if !ok || x.upstream() == nil || errors.Is(err, retry.ErrAmbiguous) || x.status != 0 || x.isTransferFailure(refusal) {
 		return nil
 	}
@@ -456,7 +458,7 @@ func (x *exchange) relayedFailure(err error) *Failure {
 
 // isTransferFailure reports whether a refusal says that a request was late, cut or damaged between this
 // endpoint and the Upstream. The client has no part in that.
-func (x *exchange) isTransferFailure(refusal *objectstore.S3Error) bool {
+func (x *exchange) isTransferFailure(refusal *s3pass.Error) bool {
 	switch refusal.Code {
 	case s3err.IncompleteBody.Code(), s3err.RequestTimeout.Code():
 		return true
@@ -470,14 +472,14 @@ func (x *exchange) isTransferFailure(refusal *objectstore.S3Error) bool {
 // are left out: to some server they may mean a setting of the whole bucket.
 func (x forwardOps) list() error {
 	_, prefix := x.upstream().S3Location()
-	op, marker, query := objectstore.OpList, "marker", x.parameters("delimiter", "encoding-type", "max-keys")
+	op, marker, query := storeop.List, "marker", x.parameters("delimiter", "encoding-type", "max-keys")
 	switch x.operation {
 	case "ListObjectsV2":
 		marker, query = "start-after", append(query, x.parameters("list-type", "continuation-token", "fetch-owner")...)
 	case "ListObjectVersions":
-		op, marker, query = objectstore.OpVersions, "key-marker", append(query, x.parameters("versions", "version-id-marker")...)
+		op, marker, query = storeop.Versions, "key-marker", append(query, x.parameters("versions", "version-id-marker")...)
 	case "ListMultipartUploads":
-		op, marker, query = objectstore.OpListMultiparts, "key-marker", append(query, x.parameters("uploads", "upload-id-marker", "max-uploads")...)
+		op, marker, query = storeop.ListMultiparts, "key-marker", append(query, x.parameters("uploads", "upload-id-marker", "max-uploads")...)
 	}
 	if whole := prefix + x.query.Get("prefix"); whole != "" {
 		query = append(query, auth.Param{Key: "prefix", Value: whole})
@@ -618,7 +620,7 @@ func (x forwardOps) deletionRequest(asked deleteObjectsBody) (*objectstore.S3Req
 	if err != nil {
 		return nil, err
 	}
-	request, err := x.newRequest(objectstore.OpDeleteAll, x.parameters("delete"))
+	request, err := x.newRequest(storeop.DeleteAll, x.parameters("delete"))
 	if err != nil {
 		return nil, err
 	}

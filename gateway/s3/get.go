@@ -10,6 +10,7 @@ import (
 	"github.com/stardustdb/stardust/gateway/s3/internal/document"
 	"github.com/stardustdb/stardust/internal/gateway/inert"
 	"github.com/stardustdb/stardust/internal/gateway/s3err"
+	"github.com/stardustdb/stardust/internal/store/s3pass"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -43,7 +44,7 @@ func (x objectOps) read(head bool) error {
 	}
 	checksums := strings.EqualFold(x.header("X-Amz-Checksum-Mode"), "ENABLED")
 	if checksums && head {
-		o.Extensions = objectstore.WithExtension(o.Extensions, objectstore.AskChecksum{})
+		o.Extensions = objectstore.WithExtension(o.Extensions, s3pass.AskChecksum{})
 	}
 	ranged := o.Range
 	if o.Head = head; head {
@@ -197,7 +198,7 @@ func (x objectOps) readFailure(err error, o *objectstore.GetOptions) error {
 		return x.invalidRange(err, size)
 	case errors.Is(err, objectstore.ErrNotModified):
 		// The answer must carry what a cache keeps.
-		answer, told := errors.AsType[*objectstore.S3Error](err)
+		answer, told := errors.AsType[*s3pass.Error](err)
 		if told {
 			x.relayHeader(answer.Header)
 			return s3err.NotModified.New()

@@ -11,6 +11,7 @@ import (
 	"github.com/stardustdb/stardust/gateway/s3/internal/auth"
 	"github.com/stardustdb/stardust/gateway/s3/internal/document"
 	"github.com/stardustdb/stardust/internal/gateway/s3err"
+	"github.com/stardustdb/stardust/internal/gateway/s3store"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -142,7 +143,7 @@ func (l listing) scan(ctx context.Context, store objectstore.Store, offset strin
 func (l listing) keys(ctx context.Context, store objectstore.Store, offset string) iter.Seq2[listEntry, error] {
 	options := &objectstore.ListOptions{Prefix: l.prefix, Offset: offset, Extensions: l.extensions}
 	if versioned, ok := store.(objectstore.VersionedStore); ok && l.versions {
-		options.Extensions = objectstore.WithExtension(options.Extensions, EnoughVersions(l.overflows))
+		options.Extensions = objectstore.WithExtension(options.Extensions, s3store.EnoughVersions(l.overflows))
 		return func(yield func(listEntry, error) bool) {
 			for versions, err := range versioned.Versions(ctx, options) {
 				e := listEntry{versions: versions}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stardustdb/stardust/gateway/s3/internal/document"
 	"github.com/stardustdb/stardust/internal/gateway/s3err"
+	"github.com/stardustdb/stardust/internal/gateway/s3store"
 )
 
 // settingOps serve the settings of buckets and objects, such as ACLs, CORS and versioning.
@@ -99,7 +100,7 @@ func (q *request) checkACL() error {
 	return nil
 }
 
-// The endpoint encrypts nothing itself. An [EncryptedStore] encrypts every object, whatever a
+// The endpoint encrypts nothing itself. An [s3store.EncryptedStore] encrypts every object, whatever a
 // client asks for, as S3 does. So a client may ask for that cipher, and nothing needs to be stored.
 
 const (
@@ -109,13 +110,13 @@ const (
 )
 
 func (b *bucket) isEncrypted() bool {
-	store, ok := b.store.(EncryptedStore)
+	store, ok := b.store.(s3store.EncryptedStore)
 	return ok && store.Encrypted()
 }
 
 // checkEncryption refuses an algorithm or a KMS key that the bucket does not encrypt with. Either may be empty.
 func (b *bucket) checkEncryption(algorithm, kmsKey string) error {
-	store, isDatabase := b.store.(EncryptedStore)
+	store, isDatabase := b.store.(s3store.EncryptedStore)
 	switch {
 	case kmsKey != "":
 		return s3err.OperationNotImplemented.New("server-side encryption with a KMS key")
@@ -174,7 +175,7 @@ func (x settingOps) putEncryption() error {
 
 // deleteEncryption serves DeleteBucketEncryption. As on S3, that returns to the default, which is never left here.
 func (x settingOps) deleteEncryption() error {
-	_, isDatabase := x.bucket.store.(EncryptedStore)
+	_, isDatabase := x.bucket.store.(s3store.EncryptedStore)
 	if !isDatabase {
 		return x.notImplemented()
 	}
@@ -211,7 +212,7 @@ func (x settingOps) putVersioning() error {
 	case status != "Enabled":
 		return s3err.MalformedXML.New()
 	}
-	if store, ok := x.bucket.store.(MarkerStore); ok {
+	if store, ok := x.bucket.store.(s3store.MarkerStore); ok {
 		if err := store.EnableVersioning(x.r.Context()); err != nil {
 			return err
 		}

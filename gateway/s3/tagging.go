@@ -15,6 +15,7 @@ import (
 
 	"github.com/stardustdb/stardust/gateway/s3/internal/document"
 	"github.com/stardustdb/stardust/internal/gateway/s3err"
+	"github.com/stardustdb/stardust/internal/gateway/s3store"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -106,7 +107,7 @@ func taggingOf(tags map[string]string) document.Tagging {
 
 // read returns the tags of the version that the request is about.
 func (x tagOps) read() (map[string]string, error) {
-	if store, ok := x.bucket.store.(TagStore); ok {
+	if store, ok := x.bucket.store.(s3store.TagStore); ok {
 		o := &objectstore.GetOptions{Head: true, Version: x.version(), Extensions: x.extensions()}
 		result, tags, err := store.GetTagged(x.r.Context(), x.path, o)
 		if err != nil {
@@ -199,7 +200,7 @@ func (x tagOps) set(tags map[string]string) error {
 	if err := x.requireLatest(); err != nil {
 		return err
 	}
-	if store, ok := x.bucket.store.(TagStore); ok {
+	if store, ok := x.bucket.store.(s3store.TagStore); ok {
 		version, err := store.SetTags(x.r.Context(), x.path, tags)
 		if err == nil {
 			x.w.Header().Set("X-Amz-Version-Id", version)

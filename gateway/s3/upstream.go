@@ -12,6 +12,7 @@ import (
 	"github.com/stardustdb/stardust/gateway/s3/internal/auth"
 	"github.com/stardustdb/stardust/gateway/s3/internal/checksum"
 	"github.com/stardustdb/stardust/gateway/s3/internal/document"
+	"github.com/stardustdb/stardust/internal/store/s3pass"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -51,7 +52,7 @@ func (x *exchange) forwarder() func() error {
 		return nil
 	}
 	if x.header("X-Amz-Request-Payer") == "requester" {
-		x.r = x.r.WithContext(objectstore.WithRequesterPays(x.context()))
+		x.r = x.r.WithContext(s3pass.WithRequesterPays(x.context()))
 	}
 	x.provenOwner, _ = x.h.provenOwner.Load().(string)
 	f := forwardOps{x}
@@ -314,7 +315,7 @@ func writesOtherKeys(name string) bool {
 // upstream bucket: the object may have grown, and servers differ about ranges of an empty object.
 func (x forwardOps) read() error {
 	err := objectOps(x).read(x.head)
-	if _, refused := errors.AsType[*objectstore.S3Error](err); refused || x.status != 0 || !errors.Is(err, objectstore.ErrInvalidRange) {
+	if _, refused := errors.AsType[*s3pass.Error](err); refused || x.status != 0 || !errors.Is(err, objectstore.ErrInvalidRange) {
 		return err
 	}
 	x.w.Header().Del("Content-Range")
@@ -424,7 +425,7 @@ func (x forwardOps) uploadPart() error {
 		return err
 	}
 	defer release()
-	ctx := objectstore.WithS3Part(x.context(), x.passThroughOptions(x.headers(isBodyDigest), p))
+	ctx := s3pass.WithPart(x.context(), x.passThroughOptions(x.headers(isBodyDigest), p))
 	part, err := x.bucket.uploads.UploadPart(ctx, x.path, id, number, body)
 	if err != nil {
 		return err

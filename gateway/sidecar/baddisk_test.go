@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/faultfs"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/mirror"
-	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/slatedb"
 )
 
@@ -26,7 +26,7 @@ var badDisks = map[string]func(s *scene) (mend func()){
 	"the disk does not answer": func(s *scene) func() {
 		disk := new(freezer)
 		disk.freeze(false)
-		s.given.Mirror.VFS = vfs.NewFaulty(s.disk, func(op vfs.Op, _ string) error {
+		s.given.Mirror.VFS = faultfs.New(s.disk, func(op faultfs.Op, _ string) error {
 			disk.hold(op)
 			return nil
 		})
@@ -36,8 +36,8 @@ var badDisks = map[string]func(s *scene) (mend func()){
 
 func (s *scene) refuseChanges(refusal error) (mend func()) {
 	var isMended atomic.Bool
-	s.given.Mirror.VFS = vfs.NewFaulty(s.disk, func(op vfs.Op, _ string) error {
-		if isMended.Load() || slices.Contains([]vfs.Op{vfs.OpOpen, vfs.OpRead, vfs.OpList}, op) {
+	s.given.Mirror.VFS = faultfs.New(s.disk, func(op faultfs.Op, _ string) error {
+		if isMended.Load() || slices.Contains([]faultfs.Op{faultfs.OpOpen, faultfs.OpRead, faultfs.OpList}, op) {
 			return nil
 		}
 		return refusal
@@ -178,8 +178,8 @@ func TestWrongPermissionsStillStopASidecar(t *testing.T) {
 func TestASidecarWaitsForASlowStart(t *testing.T) {
 	inScene(t, func(s *scene) {
 		copies := s.fillDirectory()
-		s.given.Mirror.VFS = vfs.NewFaulty(s.disk, func(op vfs.Op, _ string) error {
-			if op == vfs.OpOpen || op == vfs.OpList || op == vfs.OpLock {
+		s.given.Mirror.VFS = faultfs.New(s.disk, func(op faultfs.Op, _ string) error {
+			if op == faultfs.OpOpen || op == faultfs.OpList || op == faultfs.OpLock {
 				pass(DefaultDiskTimeout * 3 / 4)
 			}
 			return nil

@@ -10,9 +10,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
-	"github.com/stardustdb/stardust/slatedb"
 )
 
 func TestEveryKindOfReadAsksTheBucket(t *testing.T) {
@@ -131,7 +132,7 @@ func TestObjectsThatCannotBeMirroredAreCountedAndLeftUntilTheNextScan(t *testing
 func TestABucketThatDeniesEveryObjectDoesNotKeepTheSidecarUnready(t *testing.T) {
 	inScene(t, func(s *scene) {
 		s.fault.Store(new(func(op, _ string) error {
-			if op == objectstore.OpList {
+			if op == storeop.List {
 				return nil
 			}
 			return objectstore.ErrPermissionDenied
@@ -189,7 +190,7 @@ func TestADatabaseIsFollowedInABucketThatListsInNoOrder(t *testing.T) {
 			s.Errorf("warm with %+v, want manifest 18", s.Status().Database)
 		}
 		// The collector has removed those in between.
-		if err := s.bucket.Copy(s.Context(), slatedb.ManifestPath("db", 18), slatedb.ManifestPath("db", 25), nil); err != nil {
+		if err := s.bucket.Copy(s.Context(), slateformat.ManifestPath("db", 18), slateformat.ManifestPath("db", 25), nil); err != nil {
 			s.Fatal(err)
 		}
 		s.wantState(11*time.Minute, http.StatusOK, "warm", "")

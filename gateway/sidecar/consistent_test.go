@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -119,14 +118,5 @@ func TestTheSidecarGivesTheBucketsErrorInAnOutage(t *testing.T) {
 			s.wantStatus(http.StatusInternalServerError, request{method: method, key: "k"})
 		}
 		s.read(s.ssts[0])
-	})
-}
-
-func TestConsistentExcludesWriteOnce(t *testing.T) {
-	inScene(t, func(s *scene) {
-		s.given.Consistent, s.given.WriteOnce = true, true
-		if _, err := New(s.Context(), s.given); err == nil || !strings.Contains(err.Error(), "exclude") {
-			s.Error(err)
-		}
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stardustdb/stardust/internal/gateway/control"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"
@@ -20,12 +21,24 @@ func TestARunningMirrorIsMaintainedByThoseWhoHaveItsToken(t *testing.T) {
 		t.Fatal(err)
 	}
 	awaitDisk(t, s)
-	stop := ServeControl(t.Context(), s.Mirror(), o.Dir, slog.New(slog.DiscardHandler))
-	m, err := DialControl(o.Dir)
+	stop := control.Serve(t.Context(), s.Mirror(), o.Dir, slog.New(slog.DiscardHandler))
+	m, err := control.Dial(o.Dir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	stranger := controlClient{controlFile{Address: m.(controlClient).Address, Token: "wrong"}}
+	written, err := os.ReadFile(filepath.Join(o.Dir, "CONTROL"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	elsewhere := t.TempDir()
+	wrongToken := strings.Replace(string(written), `"token":"`, `"token":"x`, 1)
+	if err := os.WriteFile(filepath.Join(elsewhere, "CONTROL"), []byte(wrongToken), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	stranger, err := control.Dial(elsewhere)
+	if err != nil {
+		t.Fatal(err)
+	}
 	if _, err := stranger.Evict(t.Context(), nil); err == nil || !strings.Contains(err.Error(), "401") {
 		t.Errorf("with a wrong token: %v", err)
 	}
@@ -42,7 +55,7 @@ func TestARunningMirrorIsMaintainedByThoseWhoHaveItsToken(t *testing.T) {
 		t.Errorf("evicting what is not local: %d, %v", n, err)
 	}
 	stop()
-	if _, err := DialControl(o.Dir); err == nil {
+	if _, err := control.Dial(o.Dir); err == nil {
 		t.Error("CONTROL is left")
 	}
 }
@@ -51,12 +64,12 @@ func TestARunningMirrorIsReachedUnderAnyNameOfItsEndpoint(t *testing.T) {
 	o := mirroring(t, memory.New(nil), &mirror.KeepAll{WithoutWarming: true})
 	o.Mirror.Identity = "s3://data?endpoint=http://127.0.0.1:9000"
 	s, _, _ := serve(t, o)
-	defer ServeControl(t.Context(), s.Mirror(), o.Dir, slog.New(slog.DiscardHandler))()
+	defer control.Serve(t.Context(), s.Mirror(), o.Dir, slog.New(slog.DiscardHandler))()
 	for remote, same := range map[string]bool{
 		"s3://data?endpoint=http://localhost:9000":       true,
 		"s3://data/other?endpoint=http://127.0.0.1:9000": false,
 	} {
-		_, err := DialControlFor(o.Dir, remote)
+		_, err := control.DialFor(o.Dir, remote)
 		if (err == nil) != same {
 			t.Errorf("%s: %v", remote, err)
 		}
@@ -70,7 +83,7 @@ func TestAComparisonGoesOnAfterADeniedObject(t *testing.T) {
 		s.startKeepingAll()
 		s.write("2 stale", 20)
 		s.fail("denied", objectstore.ErrPermissionDenied)
-		v, err := maintainer{s.mirror}.Compare(s.Context(), true)
+		v, err := control.Maintain(s.mirror).Compare(s.Context(), true)
 		if !errors.Is(err, objectstore.ErrPermissionDenied) || len(v.Damaged) != 1 {
 			t.Errorf("%+v, %v", v, err)
 		}

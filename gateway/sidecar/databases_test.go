@@ -14,6 +14,7 @@ import (
 
 	"github.com/oklog/ulid/v2"
 
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/internal/testing/slatetest"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
@@ -37,7 +38,9 @@ type tenantSST struct {
 
 func (x tenantSST) id() ulid.ULID { return ulid.ULID{1, 15: x.number} }
 
-func (x tenantSST) path() objectstore.Path { return slatedb.SSTPath(slatedb.SSTRoot(x.root), x.id()) }
+func (x tenantSST) path() objectstore.Path {
+	return slateformat.SSTPath(slateformat.SSTRoot(x.root), x.id())
+}
 
 // firstSSTs returns the SSTs 1 to count of a database.
 func firstSSTs(root objectstore.Path, count byte) (ssts []tenantSST) {
@@ -50,23 +53,23 @@ func firstSSTs(root objectstore.Path, count byte) (ssts []tenantSST) {
 // commit writes a manifest and the database's own SSTs in it into the bucket, and returns the manifest's key.
 func (s *scene) commit(root objectstore.Path, id uint64, ssts ...tenantSST) string {
 	s.Helper()
-	return s.commitManifest(root, &slatedb.Manifest{ID: id}, 100, ssts)
+	return s.commitManifest(root, &slateformat.Manifest{ID: id}, 100, ssts)
 }
 
 // commitManifest is commit for a manifest that may have checkpoints, and for SSTs of size bytes.
-func (s *scene) commitManifest(root objectstore.Path, m *slatedb.Manifest, size int, ssts []tenantSST) string {
+func (s *scene) commitManifest(root objectstore.Path, m *slateformat.Manifest, size int, ssts []tenantSST) string {
 	s.Helper()
 	m.FormatVersion, m.Initialized = 1, true
 	for _, x := range ssts {
-		info := slatedb.SSTInfo{IndexOffset: uint64(size - 20), IndexLen: 10}
-		m.Root.L0 = append(m.Root.L0, slatedb.SSTView{ID: x.id(), SST: &slatedb.SST{ID: x.id(), FormatVersion: 1, Info: info}})
+		info := slateformat.SSTInfo{IndexOffset: uint64(size - 20), IndexLen: 10}
+		m.Root.L0 = append(m.Root.L0, slateformat.SSTView{ID: x.id(), SST: &slateformat.SST{ID: x.id(), FormatVersion: 1, Info: info}})
 		if x.root != root {
-			m.ExternalDBs = append(m.ExternalDBs, slatedb.ExternalDB{Path: string(x.root), SSTIDs: []ulid.ULID{x.id()}})
+			m.ExternalDBs = append(m.ExternalDBs, slateformat.ExternalDB{Path: string(x.root), SSTIDs: []ulid.ULID{x.id()}})
 			continue
 		}
 		s.write(string(x.path()), size)
 	}
-	path := slatedb.ManifestPath(root, m.ID)
+	path := slateformat.ManifestPath(root, m.ID)
 	_, err := s.bucket.Put(s.Context(), path, objectstore.Bytes(slatetest.EncodeManifest(m)), nil)
 	if err != nil {
 		s.Fatal(err)
@@ -90,7 +93,7 @@ func (s *scene) deleteUnder(root string) {
 // keepUsing lets time pass, while a client polls for a manifest as SlateDB does.
 func (s *scene) keepUsing(root objectstore.Path, d time.Duration) {
 	for range d / time.Minute {
-		s.call(http.MethodGet, "/mirror/"+string(slatedb.ManifestPath(root, 99)), nil, nil)
+		s.call(http.MethodGet, "/mirror/"+string(slateformat.ManifestPath(root, 99)), nil, nil)
 		pass(time.Minute)
 	}
 }
@@ -139,7 +142,7 @@ func (s *scene) wantDatabases(want ...string) {
 func TestADatabaseThatMatchesIsMirroredFromItsFirstManifest(t *testing.T) {
 	inTenants(t, func(s *scene) {
 		s.given.Databases.Roots = []string{"tenants/*", "nämed", "bücher/*/db"}
-		a, named, encoded := tenantSST{"tenants/a", 1}, tenantSST{slatedb.RootOf("nämed"), 1}, tenantSST{slatedb.RootOf("bücher/ä/db"), 1}
+		a, named, encoded := tenantSST{"tenants/a", 1}, tenantSST{slateformat.RootOf("nämed"), 1}, tenantSST{slateformat.RootOf("bücher/ä/db"), 1}
 		other := tenantSST{"tenants/a/below", 1}
 		s.commit(named.root, 1, named)
 		s.commit("tenants/unused", 1, tenantSST{"tenants/unused", 1})
@@ -154,7 +157,7 @@ func TestADatabaseThatMatchesIsMirroredFromItsFirstManifest(t *testing.T) {
 			}
 		}
 		s.read(string(other.path()))
-		s.call(http.MethodGet, "/mirror/"+string(slatedb.ManifestPath("tenants/absent", 1)), nil, nil)
+		s.call(http.MethodGet, "/mirror/"+string(slateformat.ManifestPath("tenants/absent", 1)), nil, nil)
 		next := tenantSST{a.root, 2}
 		s.commit(a.root, 2, next)
 		pass(10 * time.Second)
@@ -388,7 +391,7 @@ func TestABrokenManifestOrALongWarmingDelaysNoOtherDatabase(t *testing.T) {
 		}))
 		s.start()
 		s.wantState(time.Second, http.StatusOK, "degraded", `database "denied"`)
-		broken := string(slatedb.ManifestPath("tenants/broken", 1))
+		broken := string(slateformat.ManifestPath("tenants/broken", 1))
 		s.write(broken, 100)
 		s.read(broken)
 		var warming sync.WaitGroup

@@ -11,9 +11,10 @@ import (
 	"strings"
 
 	"github.com/stardustdb/stardust/internal/eviction"
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
+	"github.com/stardustdb/stardust/internal/store/s3pass"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
-	"github.com/stardustdb/stardust/slatedb"
 )
 
 // fallbackStore hides local disk failures from the clients: it costs them only speed.
@@ -59,7 +60,7 @@ func (c *fallbackStore) Get(ctx context.Context, path objectstore.Path, options 
 // withNotModifiedHeaders adds to ErrNotModified the headers of a 304, for which the endpoint would make
 // another call. Other errors pass, and so does a bucket's own 304.
 func withNotModifiedHeaders(err error, options *objectstore.GetOptions) error {
-	_, answered := errors.AsType[*objectstore.S3Error](err)
+	_, answered := errors.AsType[*s3pass.Error](err)
 	object, described := errors.AsType[*mirror.NotModifiedError](err)
 	switch {
 	case answered || !errors.Is(err, objectstore.ErrNotModified):
@@ -80,13 +81,13 @@ func withNotModifiedHeaders(err error, options *objectstore.GetOptions) error {
 	if object.Meta.Version != "" {
 		header.Set("X-Amz-Version-Id", object.Meta.Version)
 	}
-	return &objectstore.S3Error{Status: http.StatusNotModified, Header: header, Err: err}
+	return &s3pass.Error{Status: http.StatusNotModified, Header: header, Err: err}
 }
 
 // read answers a client's GET or HEAD from the mirror. It reads from the upstream instead if the mirror's disk
 // fails, or if a download fails before its first byte.
 func (c *fallbackStore) read(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
-	if slatedb.IsBoundary(path) {
+	if slateformat.IsBoundary(path) {
 		return c.upstream.Get(ctx, path, options) // even with WriteOnce, since a writer learns by it that it is fenced
 	}
 	result, err := c.Mirror.Get(ctx, path, options)

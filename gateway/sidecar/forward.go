@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/stardustdb/stardust/gateway/s3"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -35,7 +36,7 @@ type mirroredBucket struct {
 
 // ForwardS3 implements s3.Upstream.
 func (b mirroredBucket) ForwardS3(ctx context.Context, request *objectstore.S3Request) (*objectstore.S3Response, error) {
-	if request.Op == objectstore.OpGet {
+	if request.Op == storeop.Get {
 		b.metrics.forwardedReads.Inc()
 	}
 	return b.S3Forwarder.ForwardS3(ctx, request)

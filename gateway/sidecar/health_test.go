@@ -10,12 +10,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/internal/store/throttle"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
-	"github.com/stardustdb/stardust/slatedb"
 )
 
 const latestManifest = "db/manifest/00000000000000000018.manifest"
@@ -227,12 +227,12 @@ func TestAStandbyFollowsADatabaseThatIsMadeLater(t *testing.T) {
 			s.Fatalf("%+v, %+v", status, status.Database)
 		}
 
-		known, _, err := objectstore.ReadAll(s.Context(), s.bucket, slatedb.ManifestPath("later", status.Database.ManifestID))
+		known, _, err := objectstore.ReadAll(s.Context(), s.bucket, slateformat.ManifestPath("later", status.Database.ManifestID))
 		if err != nil {
 			s.Fatal(err)
 		}
 		newer := objectstore.Bytes(append([]byte{0, 3}, known[2:]...))
-		if _, err := s.bucket.Put(s.Context(), slatedb.ManifestPath("later", status.Database.ManifestID+1), newer, nil); err != nil {
+		if _, err := s.bucket.Put(s.Context(), slateformat.ManifestPath("later", status.Database.ManifestID+1), newer, nil); err != nil {
 			s.Fatal(err)
 		}
 		s.wantState(6*time.Second, 200, "warm", "notice: the manifest has the format version 3")
@@ -262,8 +262,8 @@ func TestADatabaseThatIsMadeAnewAtTheSameRootIsWarmed(t *testing.T) {
 				}
 				s.bucket.load(t, fixture, "db")
 				if noticed == "by a read" {
-					newest, _ := slatedb.LatestManifest(s.Context(), s.bucket, "db")
-					s.read(string(slatedb.ManifestPath("db", newest.ID)))
+					newest, _ := slateformat.LatestManifest(s.Context(), s.bucket, "db")
+					s.read(string(slateformat.ManifestPath("db", newest.ID)))
 				} else {
 					s.wantState(6*time.Second, 200, "warm", "")
 				}

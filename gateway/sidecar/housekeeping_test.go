@@ -21,11 +21,12 @@ import (
 
 	"github.com/stardustdb/stardust/gateway/s3"
 	"github.com/stardustdb/stardust/internal/base/clock"
+	"github.com/stardustdb/stardust/internal/faultfs"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
+	"github.com/stardustdb/stardust/internal/testing/simfs"
 	"github.com/stardustdb/stardust/mirror"
-	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
 	driver "github.com/stardustdb/stardust/objectstore/s3"
 )
@@ -58,10 +59,10 @@ func (s *scene) overS3() (requests func() []string) {
 }
 
 // slowDisk has each call of one kind take a time, between the calls of begin and end.
-func (s *scene) slowDisk(kind vfs.Op, delay time.Duration) (begin, end func()) {
+func (s *scene) slowDisk(kind faultfs.Op, delay time.Duration) (begin, end func()) {
 	var begun atomic.Bool
 	slow, end := context.WithCancel(s.Context())
-	s.given.Mirror.VFS = vfs.NewFaulty(s.disk, func(op vfs.Op, _ string) error {
+	s.given.Mirror.VFS = faultfs.New(s.disk, func(op faultfs.Op, _ string) error {
 		if op == kind && begun.Load() {
 			_ = clock.Sleep(slow, delay)
 		}
@@ -104,7 +105,7 @@ func (s *scene) wantCurrent(key string) {
 	}
 }
 
-var diskCalls = []vfs.Op{vfs.OpCreate, vfs.OpWrite, vfs.OpTruncate, vfs.OpFinish, vfs.OpRename, vfs.OpRemove, vfs.OpList, vfs.OpOpen, vfs.OpRead}
+var diskCalls = []faultfs.Op{faultfs.OpCreate, faultfs.OpWrite, faultfs.OpTruncate, faultfs.OpFinish, faultfs.OpRename, faultfs.OpRemove, faultfs.OpList, faultfs.OpOpen, faultfs.OpRead}
 
 // changes are the requests that make the copy of a key stale.
 var changes = []struct {
@@ -162,13 +163,13 @@ func TestNoRequestWaitsForHousekeeping(t *testing.T) {
 	}
 }
 
-func (s *scene) sendEveryRequest(slow vfs.Op, delay time.Duration) {
+func (s *scene) sendEveryRequest(slow faultfs.Op, delay time.Duration) {
 	begin, end := s.slowDisk(slow, delay)
 	defer end()
 	s.startForChanges()
 	begin()
 	limit := 3 * DefaultCopyDelay // for the marker or the turn, the file, and the copy
-	if slow == vfs.OpOpen || slow == vfs.OpRead {
+	if slow == faultfs.OpOpen || slow == faultfs.OpRead {
 		limit = 2 * DefaultDiskTimeout // a read needs a copy and its checksums
 	}
 	timed := func(what string, send func()) {
@@ -214,9 +215,9 @@ func (s *scene) sendEveryRequest(slow vfs.Op, delay time.Duration) {
 
 // The read begins in the temporary file, which is installed before the disk has answered.
 func TestAnInstallationDoesNotRenewTheWaitForASlowDisk(t *testing.T) {
-	delays := map[vfs.Op]time.Duration{vfs.OpOpen: time.Millisecond, vfs.OpRead: DefaultDiskTimeout * 3 / 4}
+	delays := map[faultfs.Op]time.Duration{faultfs.OpOpen: time.Millisecond, faultfs.OpRead: DefaultDiskTimeout * 3 / 4}
 	inScene(t, func(s *scene) {
-		s.given.Mirror.VFS = vfs.NewFaulty(s.disk, func(op vfs.Op, name string) error {
+		s.given.Mirror.VFS = faultfs.New(s.disk, func(op faultfs.Op, name string) error {
 			if strings.Contains(name, "cold") && filepath.Ext(name) != ".meta" {
 				_ = clock.Sleep(s.Context(), delays[op])
 			}
@@ -240,7 +241,7 @@ func TestAnInstallationDoesNotRenewTheWaitForASlowDisk(t *testing.T) {
 
 // crash starts another sidecar on the files as they are now.
 func (s *scene) crash() {
-	left := vfs.NewSimulated()
+	left := simfs.New()
 	kit.Must(s, left.MkdirAll(s.given.Dir))
 	for file := range s.disk.List(s.given.Dir) {
 		name := filepath.Join(s.given.Dir, file.Name)
@@ -253,7 +254,7 @@ func (s *scene) crash() {
 }
 
 func TestACrashBeforeTheDiskHasCaughtUpServesNothingStale(t *testing.T) {
-	for _, kind := range []vfs.Op{vfs.OpCreate, vfs.OpWrite, vfs.OpRename, vfs.OpRemove} {
+	for _, kind := range []faultfs.Op{faultfs.OpCreate, faultfs.OpWrite, faultfs.OpRename, faultfs.OpRemove} {
 		for _, change := range changes {
 			t.Run(fmt.Sprint(kind, "/", change.name), func(t *testing.T) {
 				inScene(t, func(s *scene) {
@@ -264,7 +265,7 @@ func TestACrashBeforeTheDiskHasCaughtUpServesNothingStale(t *testing.T) {
 					s.startForChanges()
 					begin()
 					change.send(s, change.name)
-					if kind == vfs.OpCreate { // it takes no marker either, so only the bucket can tell
+					if kind == faultfs.OpCreate { // it takes no marker either, so only the bucket can tell
 						synctest.Wait()
 						s.crash()
 						s.wantCurrent(change.name)
@@ -298,11 +299,11 @@ func TestACrashOnADiskThatRefusesTheMarkerServesNothingStale(t *testing.T) {
 				inScene(t, func(s *scene) {
 					s.overS3()
 					s.given.WriteOnce = true
-					begin, end := s.slowDisk(vfs.OpRemove, removal)
+					begin, end := s.slowDisk(faultfs.OpRemove, removal)
 					defer end()
 					var full atomic.Bool
-					s.given.Mirror.VFS = vfs.NewFaulty(s.given.Mirror.VFS, func(op vfs.Op, _ string) error {
-						if op == vfs.OpCreate && full.Load() {
+					s.given.Mirror.VFS = faultfs.New(s.given.Mirror.VFS, func(op faultfs.Op, _ string) error {
+						if op == faultfs.OpCreate && full.Load() {
 							return syscall.ENOSPC
 						}
 						return nil
@@ -331,10 +332,10 @@ func TestACrashOnADiskThatRefusesTheMarkerServesNothingStale(t *testing.T) {
 }
 
 func TestAManifestDoesNotWaitForASlowDisk(t *testing.T) {
-	for _, kind := range []vfs.Op{vfs.OpCreate, vfs.OpWrite, vfs.OpFinish, vfs.OpRename} {
+	for _, kind := range []faultfs.Op{faultfs.OpCreate, faultfs.OpWrite, faultfs.OpFinish, faultfs.OpRename} {
 		for _, own := range []bool{false, true} {
 			inScene(t, func(s *scene) {
-				begin, end := s.slowDisk(kind, map[bool]time.Duration{true: 200 * time.Millisecond, false: time.Second}[kind == vfs.OpWrite])
+				begin, end := s.slowDisk(kind, map[bool]time.Duration{true: 200 * time.Millisecond, false: time.Second}[kind == faultfs.OpWrite])
 				defer end()
 				s.given.Database.Root = nil // so the first manifest is the client's
 				s.start()
@@ -379,7 +380,7 @@ func TestADownloadThatHasBegunBringsItsWholeVersion(t *testing.T) {
 		} {
 			t.Run(name+"/"+how, func(t *testing.T) {
 				inScene(t, func(s *scene) {
-					begin, end := s.slowDisk(vfs.OpWrite, c.delay)
+					begin, end := s.slowDisk(faultfs.OpWrite, c.delay)
 					defer end()
 					s.write("k", size)
 					s.keep(&mirror.KeepAll{WithoutWarming: true}, nil)
@@ -410,7 +411,7 @@ func TestADownloadThatHasBegunBringsItsWholeVersion(t *testing.T) {
 
 func TestWritesOfOneKeyPileUpNoWorkForASlowDisk(t *testing.T) {
 	inScene(t, func(s *scene) {
-		begin, end := s.slowDisk(vfs.OpRemove, time.Second)
+		begin, end := s.slowDisk(faultfs.OpRemove, time.Second)
 		defer end()
 		s.startForChanges()
 		begin()

@@ -10,10 +10,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/faultfs"
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 	"github.com/stardustdb/stardust/mirror"
-	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/slatedb"
 )
@@ -49,9 +50,9 @@ func (s *scene) newTenant(name any, ssts byte, borrowed ...tenantSST) *tenant {
 
 // advance writes a tenant's next manifest. A checkpoint keeps the one before, as after a compaction.
 func (s *scene) advance(x *tenant, ssts ...tenantSST) {
-	m := &slatedb.Manifest{ID: x.id + 1}
+	m := &slateformat.Manifest{ID: x.id + 1}
 	if x.id > 0 {
-		m.Checkpoints = []slatedb.Checkpoint{{ManifestID: x.id}}
+		m.Checkpoints = []slateformat.Checkpoint{{ManifestID: x.id}}
 	}
 	x.id, x.ssts, x.manifest = m.ID, ssts, s.commitManifest(x.root, m, sstSize, ssts)
 }
@@ -184,8 +185,8 @@ func TestReplacedSSTsMakeWayFirstEvenIfTheyAreRead(t *testing.T) {
 		s.advance(a, next[:2]...)
 		s.visit(a)
 		s.readOften(&replaced, 20)
-		s.commitManifest(a.root, &slatedb.Manifest{ID: 3, Checkpoints: []slatedb.Checkpoint{{ManifestID: 1}}}, sstSize, next)
-		s.read(string(slatedb.ManifestPath(a.root, 3)))
+		s.commitManifest(a.root, &slateformat.Manifest{ID: 3, Checkpoints: []slateformat.Checkpoint{{ManifestID: 1}}}, sstSize, next)
+		s.read(string(slateformat.ManifestPath(a.root, 3)))
 		s.wantCopies(append(idle.ssts, next...)...)
 	})
 }
@@ -351,8 +352,8 @@ func TestTheLimitHoldsWhileRemovalsLag(t *testing.T) {
 			kit.Must(s, err)
 			s.keep(lru, nil)
 			s.given.WriteOnce = true
-			s.given.Mirror.VFS = vfs.NewFaulty(s.disk, func(op vfs.Op, _ string) error {
-				if op == vfs.OpRemove {
+			s.given.Mirror.VFS = faultfs.New(s.disk, func(op faultfs.Op, _ string) error {
+				if op == faultfs.OpRemove {
 					pass(lag)
 				}
 				if s.disk.Used() > room*size+size/2 { // with the copies' metadata

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stardustdb/stardust/mirror/vfs"
+	"github.com/stardustdb/stardust/internal/faultfs"
 )
 
 func TestAfterACrashOnlyTheKeysThatWereBeingChangedAreInDoubt(t *testing.T) {
@@ -17,7 +17,7 @@ func TestAfterACrashOnlyTheKeysThatWereBeingChangedAreInDoubt(t *testing.T) {
 				inScene(t, func(s *scene) {
 					requests := s.overS3()
 					s.given.WriteOnce = true
-					begin, end := s.slowDisk(vfs.OpRemove, removal)
+					begin, end := s.slowDisk(faultfs.OpRemove, removal)
 					defer end()
 					s.startForChanges()
 					begin()
@@ -57,12 +57,12 @@ func TestABulkDeleteThatOutrunsItsMarkersLeavesNothingStale(t *testing.T) {
 	inScene(t, func(s *scene) {
 		s.overS3()
 		s.given.WriteOnce = true
-		begin, end := s.slowDisk(vfs.OpCreate, DefaultCopyDelay*4/5)
+		begin, end := s.slowDisk(faultfs.OpCreate, DefaultCopyDelay*4/5)
 		defer end()
 		var removals freezer
 		defer removals.thaw()
-		s.given.Mirror.VFS = vfs.NewFaulty(s.given.Mirror.VFS, func(op vfs.Op, _ string) error {
-			if op == vfs.OpRemove {
+		s.given.Mirror.VFS = faultfs.New(s.given.Mirror.VFS, func(op faultfs.Op, _ string) error {
+			if op == faultfs.OpRemove {
 				removals.hold(op)
 			}
 			return nil

@@ -17,6 +17,7 @@ import (
 
 	"github.com/oklog/ulid/v2"
 
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
@@ -54,7 +55,7 @@ func alertCases() map[string]alertCase {
 	}
 	useTenants := func(s *scene) {
 		s.visit(tenants...)
-		output := slatedb.SSTPath(tenants[2].root, ulid.Make())
+		output := slateformat.SSTPath(tenants[2].root, ulid.Make())
 		s.put(string(output), make([]byte, sstSize))
 	}
 	return map[string]alertCase{

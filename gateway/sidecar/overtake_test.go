@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/faultfs"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/mirror"
-	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"
 )
@@ -112,8 +112,8 @@ func overtake(t *testing.T, seed uint64) {
 		}
 		pause := func(milliseconds int) { pass(time.Duration(1+draw(milliseconds)) * time.Millisecond) }
 		var hasDiskRecovered atomic.Bool
-		s.given.Mirror.VFS = vfs.NewFaulty(s.disk, func(op vfs.Op, _ string) error {
-			if op != vfs.OpOpen && op != vfs.OpRead && !hasDiskRecovered.Load() && draw(4) == 0 {
+		s.given.Mirror.VFS = faultfs.New(s.disk, func(op faultfs.Op, _ string) error {
+			if op != faultfs.OpOpen && op != faultfs.OpRead && !hasDiskRecovered.Load() && draw(4) == 0 {
 				pause([]int{20, 400, 2500}[seed%3])
 			}
 			return nil

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stardustdb/stardust/internal/gateway/control"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore/memory"
@@ -31,7 +32,7 @@ func TestWhatRootMakesBelongsToTheOwnerOfTheDirectory(t *testing.T) {
 	o := mirroring(t, memory.New(nil), &mirror.KeepAll{WithoutWarming: true})
 	o.Dir = filepath.Join(home, "state", "mirror")
 	s, client, _ := serve(t, o)
-	defer ServeControl(t.Context(), s.Mirror(), o.Dir, slog.New(slog.DiscardHandler))()
+	defer control.Serve(t.Context(), s.Mirror(), o.Dir, slog.New(slog.DiscardHandler))()
 	err := errors.Join(
 		put(t, client, "k", make([]byte, 200_000)),
 		os.WriteFile(secret, nil, 0o600),

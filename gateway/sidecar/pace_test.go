@@ -7,11 +7,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/faultfs"
 	"github.com/stardustdb/stardust/internal/store/throttle"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 	"github.com/stardustdb/stardust/mirror"
-	"github.com/stardustdb/stardust/mirror/vfs"
 )
 
 func (s *scene) upload(key string, parts int, part []byte) {
@@ -76,8 +76,8 @@ func TestASlowDiskSetsNoPaceAndIsCaughtUpWith(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inScene(t, func(s *scene) {
-				s.given.Mirror.VFS = vfs.NewFaulty(s.disk, func(op vfs.Op, name string) error {
-					if op == vfs.OpWrite && strings.Contains(name, ".obj") {
+				s.given.Mirror.VFS = faultfs.New(s.disk, func(op faultfs.Op, name string) error {
+					if op == faultfs.OpWrite && strings.Contains(name, ".obj") {
 						pass(writeDelay)
 					}
 					return nil
@@ -113,7 +113,7 @@ func TestAPauseDoesNotEndWarming(t *testing.T) {
 		inScene(t, func(s *scene) {
 			var disk freezer
 			defer disk.thaw()
-			s.given.Mirror.VFS = vfs.NewFaulty(s.disk, func(op vfs.Op, _ string) error {
+			s.given.Mirror.VFS = faultfs.New(s.disk, func(op faultfs.Op, _ string) error {
 				disk.hold(op)
 				return nil
 			})

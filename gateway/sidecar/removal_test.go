@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/faultfs"
 	"github.com/stardustdb/stardust/internal/testing/kit"
-	"github.com/stardustdb/stardust/mirror/vfs"
 )
 
 // hasFileWith reports whether a reader of the directory can find a copy with a text.
@@ -36,7 +36,7 @@ func TestAStaleCopyIsOffAHealthyDiskWhenItsChangeIsAnswered(t *testing.T) {
 						s.overS3()
 					}
 					s.given.WriteOnce = true
-					begin, end := s.slowDisk(vfs.OpRemove, time.Millisecond)
+					begin, end := s.slowDisk(faultfs.OpRemove, time.Millisecond)
 					defer end()
 					s.startForChanges()
 					begin()
@@ -61,7 +61,7 @@ func TestTheRemovalsOfARequestShareOneWait(t *testing.T) {
 			if forwards {
 				s.overS3()
 			}
-			begin, end := s.slowDisk(vfs.OpRemove, DefaultCopyDelay/5)
+			begin, end := s.slowDisk(faultfs.OpRemove, DefaultCopyDelay/5)
 			defer end()
 			s.startForChanges()
 			begin()
@@ -78,7 +78,7 @@ func TestTheRemovalsOfARequestShareOneWait(t *testing.T) {
 
 func TestDeletesDoNotWaitForADiskThatIsBehind(t *testing.T) {
 	inScene(t, func(s *scene) {
-		begin, end := s.slowDisk(vfs.OpRemove, DefaultCopyDelay)
+		begin, end := s.slowDisk(faultfs.OpRemove, DefaultCopyDelay)
 		defer end()
 		s.startForChanges()
 		begin()

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/internal/store/throttle"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
@@ -100,7 +101,7 @@ func TestWithoutTheRightToListAScanJudgesEachObjectAlone(t *testing.T) {
 		}
 		s.write("site/overwritten", 20)
 		s.fault.Store(new(func(op, path string) error {
-			if op == objectstore.OpList {
+			if op == storeop.List {
 				return objectstore.ErrPermissionDenied
 			}
 			return map[string]error{"site/broken": errDown, "site/deleted": objectstore.ErrPermissionDenied}[path]

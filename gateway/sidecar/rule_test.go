@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/gateway/s3"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/internal/store/throttle"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
@@ -98,7 +99,7 @@ func troubleBucket(s *scene, seed uint64) []request {
 		switch {
 		case !strings.HasPrefix(path, "db/"):
 			return objectstore.ErrPermissionDenied
-		case op == objectstore.OpGet && (path == damaged || seed%2 == 1 && path == s.ssts[len(s.ssts)-1]):
+		case op == storeop.Get && (path == damaged || seed%2 == 1 && path == s.ssts[len(s.ssts)-1]):
 			return errSlowDown
 		}
 		return nil

@@ -18,9 +18,9 @@ import (
 	"github.com/stardustdb/stardust/internal/base/clock"
 	"github.com/stardustdb/stardust/internal/testing/logtest"
 	"github.com/stardustdb/stardust/internal/testing/noise"
+	"github.com/stardustdb/stardust/internal/testing/simfs"
 	"github.com/stardustdb/stardust/internal/testing/storetest"
 	"github.com/stardustdb/stardust/mirror"
-	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/slatedb"
 )
@@ -38,7 +38,7 @@ type scene struct {
 	*Sidecar
 	*caller
 	bucket *upstream // without faults
-	disk   *vfs.Simulated
+	disk   *simfs.FS
 	log    logtest.Log
 	ssts   []string
 	given  Options
@@ -49,7 +49,7 @@ type scene struct {
 func inScene(t *testing.T, test func(s *scene)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		s := &scene{T: t, bucket: newUpstream(t), disk: vfs.NewSimulated()}
+		s := &scene{T: t, bucket: newUpstream(t), disk: simfs.New()}
 		s.bucket.load(t, "a-small/db", "db")
 		s.ssts = ssts(t, s.bucket)
 		s.given = Options{

@@ -20,6 +20,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	awss3 "github.com/aws/aws-sdk-go-v2/service/s3"
 
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/storetest"
 	"github.com/stardustdb/stardust/mirror"
@@ -96,13 +97,13 @@ func (u *upstream) load(t *testing.T, fixture, root string) {
 		t.Fatal(err)
 	}
 	// The fixtures hold metadata only; what an SST holds matters to SlateDB alone.
-	m, err := slatedb.LatestManifest(t.Context(), u, objectstore.Path(root))
+	m, err := slateformat.LatestManifest(t.Context(), u, objectstore.Path(root))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, id := range m.SSTs() {
 		data := bytes.Repeat([]byte(root+id.String()), 5_000)
-		if _, err := u.Put(t.Context(), slatedb.SSTPath(objectstore.Path(root), id), objectstore.Bytes(data), nil); err != nil {
+		if _, err := u.Put(t.Context(), slateformat.SSTPath(objectstore.Path(root), id), objectstore.Bytes(data), nil); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -186,12 +187,12 @@ func page(t *testing.T, url string) (int, string) {
 // ssts returns the paths of the SSTs of the latest manifest.
 func ssts(t *testing.T, u *upstream) (paths []string) {
 	t.Helper()
-	m, err := slatedb.LatestManifest(t.Context(), u, "db")
+	m, err := slateformat.LatestManifest(t.Context(), u, "db")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, id := range m.SSTs() {
-		paths = append(paths, slatedb.SSTPath("db", id).String())
+		paths = append(paths, slateformat.SSTPath("db", id).String())
 	}
 	if len(paths) == 0 {
 		t.Fatal("the fixture has no SSTs")

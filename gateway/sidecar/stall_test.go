@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stardustdb/stardust/mirror/vfs"
+	"github.com/stardustdb/stardust/internal/faultfs"
 )
 
 // freezer stops a disk. The calls that it has held have their effect when it thaws.
@@ -18,11 +18,11 @@ type freezer struct {
 }
 
 // hold waits while the disk is frozen for a call, and reports whether it was.
-func (f *freezer) hold(op vfs.Op) bool {
+func (f *freezer) hold(op faultfs.Op) bool {
 	f.mu.Lock()
 	gate, reads := f.gate, f.reads
 	f.mu.Unlock()
-	held := gate != nil && (reads || op != vfs.OpOpen && op != vfs.OpRead && op != vfs.OpList)
+	held := gate != nil && (reads || op != faultfs.OpOpen && op != faultfs.OpRead && op != faultfs.OpList)
 	if held {
 		<-gate
 	}
@@ -60,7 +60,7 @@ func TestAFrozenDiskIsGoneAroundReportedAndIsCaughtUpWith(t *testing.T) {
 		inScene(t, func(s *scene) {
 			var disk freezer
 			defer disk.thaw()
-			s.given.Mirror.VFS = vfs.NewFaulty(s.disk, func(op vfs.Op, _ string) error {
+			s.given.Mirror.VFS = faultfs.New(s.disk, func(op faultfs.Op, _ string) error {
 				disk.hold(op)
 				return nil
 			})

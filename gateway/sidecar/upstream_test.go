@@ -26,6 +26,7 @@ import (
 
 	objectmetrics "github.com/stardustdb/stardust/internal/store/metrics"
 	"github.com/stardustdb/stardust/internal/store/retry"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/logtest"
 	"github.com/stardustdb/stardust/internal/testing/s3test"
@@ -325,7 +326,7 @@ func TestTheUpstreamIsCalledWithinTheBounds(t *testing.T) {
 func TestAConditionalWriteThatWasStoredIsNotCalledRefused(t *testing.T) {
 	var lost atomic.Bool
 	store := storetest.Faulty(memory.New(nil), storetest.FaultyOptions{Script: func(op string, _ objectstore.Path) (fault storetest.Fault) {
-		if op == objectstore.OpPut && !lost.Swap(true) {
+		if op == storeop.Put && !lost.Swap(true) {
 			fault.After = objectstore.Transient(storetest.ErrInjected, 0)
 		}
 		return fault

@@ -6,10 +6,11 @@ import (
 	"errors"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/gateway/control"
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/internal/store/retry"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
-	"github.com/stardustdb/stardust/slatedb"
 )
 
 // startupState is the progress of the sidecar's first warm-up.
@@ -71,16 +72,10 @@ func (s *Sidecar) warmOnce(ctx context.Context) error {
 		return err
 	}
 	err = s.database.warmAtStart(ctx, s.mirror.Handle())
-	if errors.Is(err, slatedb.ErrNoDatabase) || isUnmirrorable(err) { // the policy reports that, and tries again
+	if errors.Is(err, slateformat.ErrNoDatabase) || control.IsUnmirrorable(err) { // the policy reports that, and tries again
 		return nil
 	}
 	return err
-}
-
-// isUnmirrorable reports whether the upstream has refused an object that a client may still read, with
-// its own key or after a restore.
-func isUnmirrorable(err error) bool {
-	return errors.Is(err, objectstore.ErrInvalidOption) || errors.Is(err, objectstore.ErrArchived)
 }
 
 // hasTriedAllDownloads reports whether waiting longer for the first downloads is of no use to clients.
@@ -92,7 +87,7 @@ func (s *Sidecar) hasTriedAllDownloads() bool {
 		return true
 	case !w.Listed && !errors.Is(w.Err, objectstore.ErrPermissionDenied), w.Missing > w.Failing:
 		return false
-	case w.Failing == 0, errors.Is(w.Err, objectstore.ErrNotFound), isUnmirrorable(w.Err):
+	case w.Failing == 0, errors.Is(w.Err, objectstore.ErrNotFound), control.IsUnmirrorable(w.Err):
 		return true
 	case s.database == nil && errors.Is(w.Err, objectstore.ErrPermissionDenied):
 		return true // the upstream knows the credentials, and clients may need none of these objects
@@ -147,7 +142,7 @@ func (o *Options) prefix() string {
 	case o.Databases != nil:
 		return o.Databases.Prefixes()[0]
 	case o.Database != nil && o.Database.Root != nil:
-		return slatedb.ManifestPath(slatedb.RootOf(string(*o.Database.Root)), 0).Parent() + "/"
+		return slateformat.ManifestPath(slateformat.RootOf(string(*o.Database.Root)), 0).Parent() + "/"
 	case !o.Warm && retention != nil && len(retention.Prefixes) > 0:
 		return retention.Prefixes[0]
 	}

@@ -10,7 +10,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/stardustdb/stardust/mirror/vfs"
+	"github.com/stardustdb/stardust/internal/faultfs"
+	"github.com/stardustdb/stardust/internal/testing/simfs"
 )
 
 // throttler is a link to a bucket that refuses the next few requests.
@@ -41,7 +42,7 @@ func (l *throttler) refusals() int64 {
 type weather struct {
 	random  *rand.Rand
 	link    throttler
-	disk    *vfs.Simulated
+	disk    *simfs.FS
 	freezer freezer
 	full    atomic.Bool
 	// How often the disk has shown that it is full, and has held a call.
@@ -51,17 +52,17 @@ type weather struct {
 const weatherDir = "/mirror"
 
 func newWeather(seed uint64) *weather {
-	return &weather{random: rand.New(rand.NewPCG(seed, 1)), disk: vfs.NewSimulated()}
+	return &weather{random: rand.New(rand.NewPCG(seed, 1)), disk: simfs.New()}
 }
 
 // surround puts a sidecar's directory on the weather's disk.
 func (w *weather) surround(o *Options) {
 	o.Dir, o.Mirror.DiskTimeout = weatherDir, 100*time.Millisecond
-	o.Mirror.VFS = vfs.NewFaulty(w.disk, func(op vfs.Op, _ string) error {
+	o.Mirror.VFS = faultfs.New(w.disk, func(op faultfs.Op, _ string) error {
 		if w.freezer.hold(op) {
 			w.held.Add(1)
 		}
-		if w.full.Load() && op == vfs.OpWrite {
+		if w.full.Load() && op == faultfs.OpWrite {
 			w.refused.Add(1)
 			return syscall.ENOSPC
 		}

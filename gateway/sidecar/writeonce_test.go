@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/internal/testing/storetest"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
@@ -86,7 +87,7 @@ func TestACopyThatTheScanContradictsWaitsForASlowHead(t *testing.T) {
 			s.write("k", 20)
 			s.given.Mirror.WithoutRemoteScan = false
 			s.given.Upstream = storetest.Faulty(s.bucket.Store, storetest.FaultyOptions{Script: func(op string, _ objectstore.Path) storetest.Fault {
-				if op == objectstore.OpList {
+				if op == storeop.List {
 					return storetest.Fault{Delay: time.Second}
 				}
 				return storetest.Fault{Delay: 3 * time.Second}
@@ -130,7 +131,7 @@ func TestAWrittenCopyHasTheBucketsTime(t *testing.T) {
 			s.given.Upstream = lateWrites{s.given.Upstream}
 			s.startWriteOnce()
 			s.fault.Store(new(func(op, _ string) error {
-				if headFails && op != objectstore.OpPut {
+				if headFails && op != storeop.Put {
 					return errDown
 				}
 				return nil

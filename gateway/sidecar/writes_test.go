@@ -16,6 +16,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/stardustdb/stardust/internal/faultfs"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/mirror/vfs"
@@ -28,8 +29,8 @@ func TestAWriteWhoseLocalPartFailsIsAcknowledgedAndReadable(t *testing.T) {
 	full := errors.New("no room")
 	var failing sync.Map
 	o := options(t, u)
-	o.Mirror.VFS = vfs.NewFaulty(vfs.OS{}, func(op vfs.Op, name string) error {
-		if _, on := failing.Load("on"); on && op == vfs.OpWrite {
+	o.Mirror.VFS = faultfs.New(vfs.OS{}, func(op faultfs.Op, name string) error {
+		if _, on := failing.Load("on"); on && op == faultfs.OpWrite {
 			return full
 		}
 		return nil
@@ -60,8 +61,8 @@ func TestALargeWriteSucceedsWhateverBecomesOfTheLocalDisk(t *testing.T) {
 			var left atomic.Int64
 			o := options(t, nil)
 			o.Upstream = memory.New(nil) // supports uploads by ID
-			o.Mirror.VFS = vfs.NewFaulty(vfs.OS{}, func(op vfs.Op, _ string) error {
-				if armed.Load() && (op == vfs.OpWrite || op == vfs.OpCreate) && left.Add(-1) < 0 {
+			o.Mirror.VFS = faultfs.New(vfs.OS{}, func(op faultfs.Op, _ string) error {
+				if armed.Load() && (op == faultfs.OpWrite || op == faultfs.OpCreate) && left.Add(-1) < 0 {
 					return syscall.ENOSPC
 				}
 				return nil

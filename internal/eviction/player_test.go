@@ -15,7 +15,9 @@ import (
 	"github.com/oklog/ulid/v2"
 
 	"github.com/stardustdb/stardust/internal/base/clock"
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/internal/testing/kit"
+	"github.com/stardustdb/stardust/internal/testing/simfs"
 	"github.com/stardustdb/stardust/internal/testing/slatetest"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/mirror/vfs"
@@ -63,7 +65,7 @@ func play(t *testing.T, tr *trace) (asked traffic) {
 
 func (p *player) open() {
 	options := &mirror.Options{
-		VFS: hollowDisk{vfs.NewSimulated()}, WithoutRemoteScan: true, StreamMisses: true, DetachDownloads: true,
+		VFS: hollowDisk{simfs.New()}, WithoutRemoteScan: true, StreamMisses: true, DetachDownloads: true,
 		WriteOnce: true, WithoutVerification: true, // a hit costs no request, and the hollow disk keeps no bytes
 	}
 	lru, err := mirror.NewLRU(p.trace.limit)
@@ -84,7 +86,7 @@ func rootOf(database int) objectstore.Path { return objectstore.Path(fmt.Sprint(
 func idOf(number int) ulid.ULID { return ulid.ULID{1, 14: byte(number >> 8), 15: byte(number)} }
 
 func (p *player) path(number int) objectstore.Path {
-	return slatedb.SSTPath(rootOf(p.trace.objects[number].database), idOf(number))
+	return slateformat.SSTPath(rootOf(p.trace.objects[number].database), idOf(number))
 }
 
 func (p *player) waitUntil(then time.Time) {
@@ -148,26 +150,26 @@ func (p *player) finishReads() {
 // commit writes a database's next manifest. A checkpoint keeps the one before, as after a compaction.
 func (p *player) commit(database int, live []int) {
 	p.manifests[database]++
-	m := &slatedb.Manifest{ID: p.manifests[database], FormatVersion: 1, Initialized: true}
+	m := &slateformat.Manifest{ID: p.manifests[database], FormatVersion: 1, Initialized: true}
 	if m.ID > 1 {
-		m.Checkpoints = []slatedb.Checkpoint{{ManifestID: m.ID - 1}}
+		m.Checkpoints = []slateformat.Checkpoint{{ManifestID: m.ID - 1}}
 	}
 	for _, number := range live {
-		info := slatedb.SSTInfo{IndexOffset: uint64(p.trace.objects[number].size - 20), IndexLen: 10}
-		m.Root.L0 = append(m.Root.L0, slatedb.SSTView{ID: idOf(number), SST: &slatedb.SST{ID: idOf(number), FormatVersion: 1, Info: info}})
+		info := slateformat.SSTInfo{IndexOffset: uint64(p.trace.objects[number].size - 20), IndexLen: 10}
+		m.Root.L0 = append(m.Root.L0, slateformat.SSTView{ID: idOf(number), SST: &slateformat.SST{ID: idOf(number), FormatVersion: 1, Info: info}})
 	}
 	var store objectstore.Store = p.mirror
 	if m.ID == 1 {
 		store = p.bucket
 	}
-	_, err := store.Put(p.Context(), slatedb.ManifestPath(rootOf(database), m.ID), objectstore.Bytes(slatetest.EncodeManifest(m)), nil)
+	_, err := store.Put(p.Context(), slateformat.ManifestPath(rootOf(database), m.ID), objectstore.Bytes(slatetest.EncodeManifest(m)), nil)
 	kit.Must(p, err)
 }
 
 func (p *player) pollIfDue(database int) {
 	if time.Since(p.lastPolls[database]) >= time.Minute {
 		p.lastPolls[database] = time.Now()
-		_, _, err := objectstore.ReadAll(p.Context(), p.mirror, slatedb.ManifestPath(rootOf(database), p.manifests[database]))
+		_, _, err := objectstore.ReadAll(p.Context(), p.mirror, slateformat.ManifestPath(rootOf(database), p.manifests[database]))
 		kit.Must(p, err)
 	}
 }

@@ -7,11 +7,12 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stardustdb/stardust/internal/testing/simfs"
 	"github.com/stardustdb/stardust/mirror/vfs"
 )
 
 func TestFullDiskFailsAndRecovers(t *testing.T) {
-	s := vfs.NewSimulated()
+	s := simfs.New()
 	s.SetCapacity(10)
 	write(t, s, "/a", "123456")
 	w, err := s.Create("/b")
@@ -34,7 +35,7 @@ func TestFullDiskFailsAndRecovers(t *testing.T) {
 }
 
 func TestSpaceReturnsWhenTheLastReaderCloses(t *testing.T) {
-	s := vfs.NewSimulated()
+	s := simfs.New()
 	write(t, s, "/a", "123456")
 	file, err := s.Open("/a")
 	if err != nil {
@@ -55,7 +56,7 @@ func TestSpaceReturnsWhenTheLastReaderCloses(t *testing.T) {
 }
 
 func TestKillReleasesLocksAndEndsHandles(t *testing.T) {
-	s := vfs.NewSimulated()
+	s := simfs.New()
 	lock, err := s.Lock("/LOCK")
 	if err != nil {
 		t.Fatal(err)
@@ -88,7 +89,7 @@ func TestKillReleasesLocksAndEndsHandles(t *testing.T) {
 }
 
 func TestAKilledProgramCanDoNothingMore(t *testing.T) {
-	s := vfs.NewSimulated()
+	s := simfs.New()
 	program := s.Program()
 	write(t, program, "/a", "abc")
 	s.Kill()
@@ -116,17 +117,17 @@ func TestAKilledProgramCanDoNothingMore(t *testing.T) {
 }
 
 func TestCrashWithDealsFatesToUnsyncedFilesOnly(t *testing.T) {
-	for fate, want := range map[vfs.Fate]string{
-		vfs.Kept: "new!", vfs.Zeroed: "\x00\x00\x00\x00", vfs.Empty: "", vfs.Cut: "ne", vfs.Old: "",
+	for fate, want := range map[simfs.Fate]string{
+		simfs.Kept: "new!", simfs.Zeroed: "\x00\x00\x00\x00", simfs.Empty: "", simfs.Cut: "ne", simfs.Old: "",
 	} {
-		s := vfs.NewSimulated()
+		s := simfs.New()
 		write(t, s, "/synced", "safe")
 		s.Sync()
 		write(t, s, "/a.tmp", "new!")
 		if err := s.Rename("/a.tmp", "/a"); err != nil {
 			t.Fatal(err)
 		}
-		s.CrashWith(func(string) vfs.Fate { return fate })
+		s.CrashWith(func(string) simfs.Fate { return fate })
 		if data, err := s.ReadFile("/a"); err != nil || string(data) != want {
 			t.Errorf("fate %d: %q, %v", fate, data, err)
 		}
@@ -142,7 +143,7 @@ func TestCrashWithDealsFatesToUnsyncedFilesOnly(t *testing.T) {
 func TestCrashMayUndoARemovalAndARename(t *testing.T) {
 	undone, done := 0, 0
 	for seed := range uint64(200) {
-		s := vfs.NewSimulated()
+		s := simfs.New()
 		write(t, s, "/a", "a")
 		write(t, s, "/b", "b")
 		s.Sync()
@@ -175,7 +176,7 @@ func TestCrashMayUndoARemovalAndARename(t *testing.T) {
 
 func TestCrashOfOneSeedIsRepeatable(t *testing.T) {
 	run := func() string {
-		s := vfs.NewSimulated()
+		s := simfs.New()
 		for _, name := range []string{"/1", "/2", "/3", "/4", "/5"} {
 			write(t, s, name+".tmp", "bytes of "+name)
 			if err := s.Rename(name+".tmp", name); err != nil {
@@ -203,7 +204,7 @@ func TestCrashOfOneSeedIsRepeatable(t *testing.T) {
 
 func TestLockContentsSurviveEveryCrash(t *testing.T) {
 	for seed := range uint64(50) {
-		s := vfs.NewSimulated()
+		s := simfs.New()
 		lock, err := s.Lock("/LOCK")
 		if err != nil {
 			t.Fatal(err)

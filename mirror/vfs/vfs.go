@@ -3,8 +3,7 @@
 //
 // There are only a few nouns:
 //
-//   - An [FS] is a file system: [OS] is the real one, [Simulated] lives in
-//     memory and can crash, [Faulty] wraps another and fails on request.
+//   - An [FS] is a file system: [OS] is the real one.
 //   - A [File] is an open file for range reads, a [Writer] a file being
 //     written, a [Lock] a file held exclusively.
 //

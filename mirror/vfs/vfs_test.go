@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stardustdb/stardust/internal/faultfs"
+	"github.com/stardustdb/stardust/internal/testing/simfs"
 	"github.com/stardustdb/stardust/mirror/vfs"
 )
 
@@ -17,14 +19,14 @@ import (
 func each(t *testing.T, test func(t *testing.T, fs vfs.FS, dir string)) {
 	t.Run("os", func(t *testing.T) { test(t, vfs.OS{}, t.TempDir()) })
 	t.Run("simulated", func(t *testing.T) {
-		s := vfs.NewSimulated()
+		s := simfs.New()
 		if err := s.MkdirAll("/d"); err != nil {
 			t.Fatal(err)
 		}
 		test(t, s, "/d")
 	})
 	t.Run("faulty", func(t *testing.T) {
-		test(t, vfs.NewFaulty(vfs.OS{}, func(vfs.Op, string) error { return nil }), t.TempDir())
+		test(t, faultfs.New(vfs.OS{}, func(faultfs.Op, string) error { return nil }), t.TempDir())
 	})
 }
 
@@ -213,8 +215,8 @@ func TestFaultyFailsEveryOperation(t *testing.T) {
 	boom := errors.New("boom")
 	dir := t.TempDir()
 	name := filepath.Join(dir, "a")
-	var failing vfs.Op
-	fsys := vfs.NewFaulty(vfs.OS{}, func(op vfs.Op, _ string) error {
+	var failing faultfs.Op
+	fsys := faultfs.New(vfs.OS{}, func(op faultfs.Op, _ string) error {
 		if op == failing {
 			return boom
 		}
@@ -232,18 +234,18 @@ func TestFaultyFailsEveryOperation(t *testing.T) {
 	}
 	defer w.Close()
 	one := make([]byte, 1)
-	for op, do := range map[vfs.Op]func() error{
-		vfs.OpMkdirAll: func() error { return fsys.MkdirAll(dir) },
-		vfs.OpOpen:     func() error { _, err := fsys.Open(name); return err },
-		vfs.OpCreate:   func() error { _, err := fsys.Create(name); return err },
-		vfs.OpRename:   func() error { return fsys.Rename(name, name) },
-		vfs.OpRemove:   func() error { return fsys.Remove(name) },
-		vfs.OpLock:     func() error { _, err := fsys.Lock(name); return err },
-		vfs.OpRead:     func() error { _, err := file.ReadAt(one, 0); return err },
-		vfs.OpWrite:    func() error { _, err := w.WriteAt(one, 0); return err },
-		vfs.OpTruncate: func() error { return w.Truncate(1) },
-		vfs.OpFinish:   func() error { _, err := w.Finish(); return err },
-		vfs.OpList: func() error {
+	for op, do := range map[faultfs.Op]func() error{
+		faultfs.OpMkdirAll: func() error { return fsys.MkdirAll(dir) },
+		faultfs.OpOpen:     func() error { _, err := fsys.Open(name); return err },
+		faultfs.OpCreate:   func() error { _, err := fsys.Create(name); return err },
+		faultfs.OpRename:   func() error { return fsys.Rename(name, name) },
+		faultfs.OpRemove:   func() error { return fsys.Remove(name) },
+		faultfs.OpLock:     func() error { _, err := fsys.Lock(name); return err },
+		faultfs.OpRead:     func() error { _, err := file.ReadAt(one, 0); return err },
+		faultfs.OpWrite:    func() error { _, err := w.WriteAt(one, 0); return err },
+		faultfs.OpTruncate: func() error { return w.Truncate(1) },
+		faultfs.OpFinish:   func() error { _, err := w.Finish(); return err },
+		faultfs.OpList: func() error {
 			for _, err := range fsys.List(dir) {
 				return err
 			}

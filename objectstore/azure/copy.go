@@ -9,6 +9,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/blob"
 
 	"github.com/stardustdb/stardust/internal/base/clock"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -24,7 +25,7 @@ const (
 // copy.
 func (s *Store) Copy(ctx context.Context, from, to objectstore.Path, options *objectstore.CopyOptions) error {
 	if err := s.copy(ctx, from, to, options); err != nil {
-		return s.fail(objectstore.OpCopy, from, err)
+		return s.fail(storeop.Copy, from, err)
 	}
 	return nil
 }
@@ -32,13 +33,13 @@ func (s *Store) Copy(ctx context.Context, from, to objectstore.Path, options *ob
 // Rename implements objectstore.Store as a Copy and a Delete.
 func (s *Store) Rename(ctx context.Context, from, to objectstore.Path, options *objectstore.CopyOptions) error {
 	if err := s.copy(ctx, from, to, options); err != nil {
-		return s.fail(objectstore.OpRename, from, err)
+		return s.fail(storeop.Rename, from, err)
 	}
 	if from == to {
 		return nil
 	}
 	if err := s.remove(ctx, from); err != nil {
-		return s.fail(objectstore.OpRename, from, fmt.Errorf("copied to %q, but not removed: %w", to, classify(err)))
+		return s.fail(storeop.Rename, from, fmt.Errorf("copied to %q, but not removed: %w", to, classify(err)))
 	}
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/blob"
 
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -16,7 +17,7 @@ func (s *Store) Delete(ctx context.Context, path objectstore.Path) error {
 		err = s.remove(ctx, path)
 	}
 	if err != nil {
-		return s.fail(objectstore.OpDelete, path, err)
+		return s.fail(storeop.Delete, path, err)
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/blob"
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/blockblob"
 
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/internal/store/wire"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -35,11 +36,11 @@ func (s *Store) Get(ctx context.Context, path objectstore.Path, options *objects
 		client, err = s.version(path, options.Version)
 	}
 	if err != nil {
-		return nil, s.fail(objectstore.OpGet, path, err)
+		return nil, s.fail(storeop.Get, path, err)
 	}
 	result, err := get(ctx, client, path, options)
 	if err != nil {
-		return nil, s.fail(objectstore.OpGet, path, err)
+		return nil, s.fail(storeop.Get, path, err)
 	}
 	return result, nil
 }
@@ -154,11 +155,11 @@ func resultOf(path objectstore.Path, answer *blob.DownloadStreamResponse, option
 // Tags implements objectstore.TagReader.
 func (s *Store) Tags(ctx context.Context, path objectstore.Path) (map[string]string, error) {
 	if err := check(ctx, path); err != nil {
-		return nil, s.fail(objectstore.OpTags, path, err)
+		return nil, s.fail(storeop.Tags, path, err)
 	}
 	answer, err := s.blob(path).GetTags(ctx, nil)
 	if err != nil {
-		return nil, s.fail(objectstore.OpTags, path, err)
+		return nil, s.fail(storeop.Tags, path, err)
 	}
 	tags := map[string]string{}
 	for _, tag := range answer.BlobTagSet {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/container"
 
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/internal/store/wire"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -19,7 +20,7 @@ func (s *Store) List(ctx context.Context, options *objectstore.ListOptions) iter
 	return func(yield func(objectstore.ObjectMeta, error) bool) {
 		for meta, err := range s.objects(ctx, options) {
 			if err != nil {
-				yield(objectstore.ObjectMeta{}, s.fail(objectstore.OpList, objectstore.Path(options.Prefix), err))
+				yield(objectstore.ObjectMeta{}, s.fail(storeop.List, objectstore.Path(options.Prefix), err))
 				return
 			}
 			if !yield(meta, nil) {
@@ -62,7 +63,7 @@ func (s *Store) ListWithDelimiter(ctx context.Context, options *objectstore.List
 	}
 	result, err := s.level(ctx, options)
 	if err != nil {
-		return nil, s.fail(objectstore.OpList, objectstore.Path(options.Prefix), err)
+		return nil, s.fail(storeop.List, objectstore.Path(options.Prefix), err)
 	}
 	return result, nil
 }

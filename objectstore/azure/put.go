@@ -8,6 +8,7 @@ import (
 
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/blockblob"
 
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/internal/store/wire"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -24,7 +25,7 @@ func (s *Store) Put(ctx context.Context, path objectstore.Path, body objectstore
 	}
 	result, err := s.put(ctx, path, body, options)
 	if err != nil {
-		return nil, s.fail(objectstore.OpPut, path, err)
+		return nil, s.fail(storeop.Put, path, err)
 	}
 	return result, nil
 }

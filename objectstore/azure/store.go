@@ -13,6 +13,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/container"
 
 	"github.com/stardustdb/stardust/internal/base/redact"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/internal/store/wire"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -44,7 +45,7 @@ func New(options Options) (*Store, error) {
 		s.container, err = client(o, s.secrets)
 	}
 	if err != nil {
-		return nil, &objectstore.Error{Op: objectstore.OpOpen, Store: s.name, Err: s.secrets.Hide(err)}
+		return nil, &objectstore.Error{Op: storeop.Open, Store: s.name, Err: s.secrets.Hide(err)}
 	}
 	return s, nil
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -18,7 +19,7 @@ func (s *Store) Copy(ctx context.Context, from, to objectstore.Path, options *ob
 		err = s.copy(from, to, options)
 	}
 	if err != nil {
-		return s.fail(objectstore.OpCopy, from, err)
+		return s.fail(storeop.Copy, from, err)
 	}
 	return nil
 }
@@ -81,7 +82,7 @@ func (s *Store) Rename(ctx context.Context, from, to objectstore.Path, options *
 		err = s.rename(from, to, options)
 	}
 	if err != nil {
-		return s.fail(objectstore.OpRename, from, err)
+		return s.fail(storeop.Rename, from, err)
 	}
 	return nil
 }

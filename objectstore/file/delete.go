@@ -7,6 +7,7 @@ import (
 	"io/fs"
 
 	"github.com/stardustdb/stardust/internal/base/system"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -24,7 +25,7 @@ func (s *Store) DeleteMatching(ctx context.Context, path objectstore.Path, etag 
 		err = s.remove(path, etag)
 	}
 	if err != nil {
-		return s.fail(objectstore.OpDelete, path, err)
+		return s.fail(storeop.Delete, path, err)
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -123,7 +124,7 @@ func (s *Store) removeDetails(path objectstore.Path) {
 // Tags implements objectstore.TagReader.
 func (s *Store) Tags(ctx context.Context, path objectstore.Path) (map[string]string, error) {
 	if err := check(ctx, path); err != nil {
-		return nil, s.fail(objectstore.OpTags, path, err)
+		return nil, s.fail(storeop.Tags, path, err)
 	}
 	for {
 		current, err := s.stat(path)
@@ -131,11 +132,11 @@ func (s *Store) Tags(ctx context.Context, path objectstore.Path) (map[string]str
 			err = objectstore.ErrNotFound
 		}
 		if err != nil {
-			return nil, s.fail(objectstore.OpTags, path, err)
+			return nil, s.fail(storeop.Tags, path, err)
 		}
 		details, stale, err := s.details(*current)
 		if err != nil {
-			return nil, s.fail(objectstore.OpTags, path, err)
+			return nil, s.fail(storeop.Tags, path, err)
 		}
 		if !stale {
 			return details.Tags, nil

@@ -8,6 +8,7 @@ import (
 	"os"
 
 	"github.com/stardustdb/stardust/internal/base/system"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -17,11 +18,11 @@ func (s *Store) Get(ctx context.Context, path objectstore.Path, options *objects
 		options = &objectstore.GetOptions{}
 	}
 	if err := check(ctx, path); err != nil {
-		return nil, s.fail(objectstore.OpGet, path, err)
+		return nil, s.fail(storeop.Get, path, err)
 	}
 	result, err := s.get(path, options)
 	if err != nil {
-		return nil, s.fail(objectstore.OpGet, path, err)
+		return nil, s.fail(storeop.Get, path, err)
 	}
 	return result, nil
 }

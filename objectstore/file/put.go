@@ -10,6 +10,7 @@ import (
 	"syscall"
 
 	"github.com/stardustdb/stardust/internal/base/system"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -20,7 +21,7 @@ func (s *Store) Put(ctx context.Context, path objectstore.Path, body objectstore
 	}
 	result, err := s.put(ctx, path, body, options)
 	if err != nil {
-		return nil, s.fail(objectstore.OpPut, path, err)
+		return nil, s.fail(storeop.Put, path, err)
 	}
 	return result, nil
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/stardustdb/stardust/internal/base/fileurl"
 	"github.com/stardustdb/stardust/internal/base/system"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -89,17 +90,17 @@ func Open(dir string, options *Options) (*Store, error) {
 	}
 	absolute, err := filepath.Abs(dir)
 	if err != nil {
-		return nil, &objectstore.Error{Op: objectstore.OpOpen, Store: dir, Err: err}
+		return nil, &objectstore.Error{Op: storeop.Open, Store: dir, Err: err}
 	}
 	s.dir = absolute
 	if !s.options.MustExist {
 		// The files get the usual modes, so one chmod of the directory shares them.
 		if err := system.MkdirPrivate(absolute); err != nil {
-			return nil, s.fail(objectstore.OpOpen, "", err)
+			return nil, s.fail(storeop.Open, "", err)
 		}
 	}
 	if s.root, err = os.OpenRoot(absolute); err != nil {
-		return nil, s.fail(objectstore.OpOpen, "", err)
+		return nil, s.fail(storeop.Open, "", err)
 	}
 	s.locks.root, s.escapes = s.root, escapeError(s.root)
 	s.buffers.New = func() any { b := make([]byte, 256<<10); return &b }

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -116,7 +117,7 @@ func (s *Store) ListParts(ctx context.Context, path objectstore.Path, id string)
 			parts, err = s.listParts(id)
 		}
 		if err != nil {
-			yield(objectstore.Part{}, s.fail(objectstore.OpListParts, path, err))
+			yield(objectstore.Part{}, s.fail(storeop.ListParts, path, err))
 			return
 		}
 		for _, part := range parts {
@@ -154,7 +155,7 @@ func (s *Store) ListMultiparts(ctx context.Context, prefix string) iter.Seq2[obj
 	return func(yield func(objectstore.MultipartUpload, error) bool) {
 		uploads, err := s.listMultiparts(ctx, prefix)
 		if err != nil {
-			yield(objectstore.MultipartUpload{}, s.fail(objectstore.OpListMultiparts, objectstore.Path(prefix), err))
+			yield(objectstore.MultipartUpload{}, s.fail(storeop.ListMultiparts, objectstore.Path(prefix), err))
 			return
 		}
 		for _, u := range uploads {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -15,7 +16,7 @@ func (s *Store) Delete(ctx context.Context, path objectstore.Path) error {
 		err = s.remove(ctx, string(path))
 	}
 	if err != nil {
-		return s.fail(objectstore.OpDelete, path, err)
+		return s.fail(storeop.Delete, path, err)
 	}
 	return nil
 }

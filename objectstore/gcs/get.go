@@ -8,6 +8,8 @@ import (
 	"net/url"
 
 	"github.com/stardustdb/stardust/internal/base/crc"
+	"github.com/stardustdb/stardust/internal/store/s3pass"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/internal/store/wire"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -30,7 +32,7 @@ func (s *Store) Get(ctx context.Context, path objectstore.Path, options *objects
 		err = fmt.Errorf("%w: %q is not a generation", objectstore.ErrNotFound, options.Version)
 	}
 	if err != nil {
-		return nil, s.fail(objectstore.OpGet, path, err)
+		return nil, s.fail(storeop.Get, path, err)
 	}
 	read := s.read
 	if options.Head {
@@ -38,7 +40,7 @@ func (s *Store) Get(ctx context.Context, path objectstore.Path, options *objects
 	}
 	result, err := read(ctx, path, options)
 	if err != nil {
-		return nil, s.fail(objectstore.OpGet, path, err)
+		return nil, s.fail(storeop.Get, path, err)
 	}
 	return result, nil
 }
@@ -73,7 +75,7 @@ func (s *Store) head(ctx context.Context, path objectstore.Path, options *object
 		return nil, err
 	}
 	result := &objectstore.GetResult{Meta: meta, Attributes: found.attributes(), Start: start, End: end}
-	if _, asked := objectstore.ExtensionOf[objectstore.AskChecksum](options.Extensions); asked {
+	if _, asked := objectstore.ExtensionOf[s3pass.AskChecksum](options.Extensions); asked {
 		result.CRC = wire.CRC(crc.CRC32C, found.CRC32C)
 	}
 	return result, nil

@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -33,7 +34,7 @@ func (s *Store) CreateMultipart(ctx context.Context, path objectstore.Path, opti
 		err = s.begin(ctx, id, &description{Path: path, Initiated: s.now().UTC(), Attributes: options.Attributes.Clone()})
 	}
 	if err != nil {
-		return "", s.fail(objectstore.OpCreateMultipart, path, err)
+		return "", s.fail(storeop.CreateMultipart, path, err)
 	}
 	return id, nil
 }
@@ -42,7 +43,7 @@ func (s *Store) CreateMultipart(ctx context.Context, path objectstore.Path, opti
 func (s *Store) UploadPart(ctx context.Context, path objectstore.Path, id string, number int, body objectstore.Body) (objectstore.Part, error) {
 	part, err := s.uploadPart(ctx, path, id, number, body)
 	if err != nil {
-		return objectstore.Part{}, s.fail(objectstore.OpUploadPart, path, err)
+		return objectstore.Part{}, s.fail(storeop.UploadPart, path, err)
 	}
 	return part, nil
 }
@@ -72,7 +73,7 @@ func (s *Store) CompleteMultipart(ctx context.Context, path objectstore.Path, id
 	}
 	joined, err := s.complete(ctx, path, id, parts, options)
 	if err != nil {
-		return nil, s.fail(objectstore.OpCompleteMultipart, path, err)
+		return nil, s.fail(storeop.CompleteMultipart, path, err)
 	}
 	// The object is complete, whatever becomes of its parts: leftover ones are in
 	// nobody's way, and a lifecycle rule on the prefix removes them.
@@ -175,7 +176,7 @@ func (s *Store) AbortMultipart(ctx context.Context, path objectstore.Path, id st
 		err = s.removeUpload(ctx, id)
 	}
 	if err != nil {
-		return s.fail(objectstore.OpAbortMultipart, path, err)
+		return s.fail(storeop.AbortMultipart, path, err)
 	}
 	return nil
 }

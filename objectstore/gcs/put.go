@@ -12,6 +12,7 @@ import (
 	"net/textproto"
 	"net/url"
 
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/internal/store/wire"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -26,11 +27,11 @@ func (s *Store) Put(ctx context.Context, path objectstore.Path, body objectstore
 	}
 	err := errors.Join(check(ctx, path), body.Validate(), validate(options.Attributes))
 	if err != nil {
-		return nil, s.fail(objectstore.OpPut, path, err)
+		return nil, s.fail(storeop.Put, path, err)
 	}
 	stored, err := s.put(ctx, path, body, options)
 	if err != nil {
-		return nil, s.fail(objectstore.OpPut, path, err)
+		return nil, s.fail(storeop.Put, path, err)
 	}
 	return &objectstore.PutResult{ETag: stored.Generation, Version: stored.Generation}, nil
 }

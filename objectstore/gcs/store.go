@@ -12,6 +12,7 @@ import (
 	"golang.org/x/oauth2"
 
 	"github.com/stardustdb/stardust/internal/base/redact"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/internal/store/wire"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -41,7 +42,7 @@ var (
 func New(ctx context.Context, options Options) (*Store, error) {
 	o, err := options.normalize()
 	if err != nil {
-		return nil, &objectstore.Error{Op: objectstore.OpOpen, Store: "gs://" + options.Bucket, Err: err}
+		return nil, &objectstore.Error{Op: storeop.Open, Store: "gs://" + options.Bucket, Err: err}
 	}
 	s := &Store{
 		base:    o.Endpoint + "/storage/v1",
@@ -53,7 +54,7 @@ func New(ctx context.Context, options Options) (*Store, error) {
 		s.name += "?endpoint=" + redact.URL(o.Endpoint)
 	}
 	if s.client, err = client(ctx, o, s.secrets); err != nil {
-		return nil, &objectstore.Error{Op: objectstore.OpOpen, Store: s.name, Err: s.secrets.Hide(err)}
+		return nil, &objectstore.Error{Op: storeop.Open, Store: s.name, Err: s.secrets.Hide(err)}
 	}
 	return s, nil
 }

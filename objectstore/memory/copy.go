@@ -5,17 +5,18 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
 // Copy implements objectstore.Store. The copy shares the bytes in memory.
 func (s *Store) Copy(ctx context.Context, from, to objectstore.Path, options *objectstore.CopyOptions) error {
-	return s.move(ctx, objectstore.OpCopy, from, to, options, false)
+	return s.move(ctx, storeop.Copy, from, to, options, false)
 }
 
 // Rename implements objectstore.Store; it is atomic.
 func (s *Store) Rename(ctx context.Context, from, to objectstore.Path, options *objectstore.CopyOptions) error {
-	return s.move(ctx, objectstore.OpRename, from, to, options, true)
+	return s.move(ctx, storeop.Rename, from, to, options, true)
 }
 
 func (s *Store) move(ctx context.Context, op string, from, to objectstore.Path, options *objectstore.CopyOptions, remove bool) error {

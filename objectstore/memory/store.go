@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -88,7 +89,7 @@ func (s *Store) Get(ctx context.Context, path objectstore.Path, options *objects
 	}
 	result, err := s.get(ctx, path, options)
 	if err != nil {
-		return nil, s.fail(objectstore.OpGet, path, err)
+		return nil, s.fail(storeop.Get, path, err)
 	}
 	return result, nil
 }
@@ -133,7 +134,7 @@ func (s *Store) Put(ctx context.Context, path objectstore.Path, body objectstore
 	}
 	result, err := s.put(ctx, path, body, options)
 	if err != nil {
-		return nil, s.fail(objectstore.OpPut, path, err)
+		return nil, s.fail(storeop.Put, path, err)
 	}
 	return result, nil
 }
@@ -202,7 +203,7 @@ func (s *Store) DeleteMatching(ctx context.Context, path objectstore.Path, etag 
 		err = s.remove(path, etag)
 	}
 	if err != nil {
-		return s.fail(objectstore.OpDelete, path, err)
+		return s.fail(storeop.Delete, path, err)
 	}
 	return nil
 }
@@ -241,13 +242,13 @@ func (s *Store) DeleteAll(ctx context.Context, paths iter.Seq[objectstore.Path])
 // Tags implements objectstore.TagReader.
 func (s *Store) Tags(ctx context.Context, path objectstore.Path) (map[string]string, error) {
 	if err := check(ctx, path); err != nil {
-		return nil, s.fail(objectstore.OpTags, path, err)
+		return nil, s.fail(storeop.Tags, path, err)
 	}
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	o := s.objects[path]
 	if o == nil {
-		return nil, s.fail(objectstore.OpTags, path, objectstore.ErrNotFound)
+		return nil, s.fail(storeop.Tags, path, objectstore.ErrNotFound)
 	}
 	return maps.Clone(o.tags), nil
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/stardustdb/stardust/internal/store/opener"
 	"github.com/stardustdb/stardust/internal/store/prefix"
 	"github.com/stardustdb/stardust/internal/store/retry"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -21,8 +22,16 @@ import (
 type Options struct {
 	// Retry makes stores retry calls that failed for a transient reason; nil means that
 	// they do not.
-	Retry *retry.Options
+	Retry *RetryOptions
 }
+
+// RetryOptions say how a store repeats calls. The zero value retries a call ten times, for at most three minutes. The
+// main fields are:
+//
+//	Backoff    objectstore.Backoff // the wait between attempts
+//	MaxRetries objectstore.Retries // how often a call is repeated
+//	Timeout    time.Duration       // from the first failure to the last attempt; negative for no bound
+type RetryOptions = retry.Options
 
 // An Opener opens the stores of one scheme. It takes the parameters that it
 // knows from params; if others are left, the URL is refused and the store
@@ -74,7 +83,7 @@ func (r *Registry) Open(ctx context.Context, rawURL string, options *Options) (o
 	}
 	store, closer, err := r.open(ctx, rawURL, *options)
 	if err != nil {
-		return nil, nil, &objectstore.Error{Op: objectstore.OpOpen, Store: redact.URL(rawURL), Err: err}
+		return nil, nil, &objectstore.Error{Op: storeop.Open, Store: redact.URL(rawURL), Err: err}
 	}
 	return store, closer, nil
 }

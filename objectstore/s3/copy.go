@@ -12,6 +12,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/internal/store/wire"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -27,7 +28,7 @@ func (s *Store) Copy(ctx context.Context, from, to objectstore.Path, options *ob
 		options = &objectstore.CopyOptions{}
 	}
 	if err := s.copy(ctx, from, to, options); err != nil {
-		return s.fail(objectstore.OpCopy, from, err)
+		return s.fail(storeop.Copy, from, err)
 	}
 	return nil
 }
@@ -154,13 +155,13 @@ func (s *Store) Rename(ctx context.Context, from, to objectstore.Path, options *
 		options = &objectstore.CopyOptions{}
 	}
 	if err := s.copy(ctx, from, to, options); err != nil {
-		return s.fail(objectstore.OpRename, from, err)
+		return s.fail(storeop.Rename, from, err)
 	}
 	if from == to {
 		return nil
 	}
 	if _, err := s.client.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: s.bucket, Key: key(from)}); err != nil {
-		return s.fail(objectstore.OpRename, from, fmt.Errorf("copied to %q, but not removed: %w", to, classify(err)))
+		return s.fail(storeop.Rename, from, fmt.Errorf("copied to %q, but not removed: %w", to, classify(err)))
 	}
 	return nil
 }

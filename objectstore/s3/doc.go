@@ -8,7 +8,7 @@
 // Conditional writes need a server that honors If-None-Match and If-Match on
 // PUT and on the completion of multipart uploads, as S3 does. A server that
 // ignores them cannot be told from one that does not by its answers:
-// objectstore.ProbeCreate finds out.
+// objectstore.CreateOnly finds out.
 //
 // Paths with a segment "." or ".." are refused with ErrInvalidPath: many servers
 // resolve them, and the object would be another one, perhaps of another bucket.

@@ -13,6 +13,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
+	"github.com/stardustdb/stardust/internal/store/s3pass"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/internal/store/wire"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -32,11 +34,11 @@ func (s *Store) Get(ctx context.Context, path objectstore.Path, options *objects
 		_, _, err = options.Range.Resolve(math.MaxInt64)
 	}
 	if err != nil {
-		return nil, s.fail(objectstore.OpGet, path, err)
+		return nil, s.fail(storeop.Get, path, err)
 	}
 	result, err := s.get(ctx, path, options)
 	if err != nil {
-		return nil, s.fail(objectstore.OpGet, path, err)
+		return nil, s.fail(storeop.Get, path, err)
 	}
 	return result, nil
 }
@@ -151,7 +153,7 @@ func (s *Store) head(ctx context.Context, path objectstore.Path, sent, wanted *o
 		IfMatch: etagOption(sent.IfMatch), IfNoneMatch: etagOption(sent.IfNoneMatch),
 		IfModifiedSince: timeOption(sent.IfModifiedSince), IfUnmodifiedSince: lenient(sent.IfUnmodifiedSince),
 	}
-	if _, asked := objectstore.ExtensionOf[objectstore.AskChecksum](wanted.Extensions); asked {
+	if _, asked := objectstore.ExtensionOf[s3pass.AskChecksum](wanted.Extensions); asked {
 		input.ChecksumMode = types.ChecksumModeEnabled
 	}
 	output, err := s.headObject(ctx, input)
@@ -182,11 +184,11 @@ func (s *Store) head(ctx context.Context, path objectstore.Path, sent, wanted *o
 // Tags implements objectstore.TagReader.
 func (s *Store) Tags(ctx context.Context, path objectstore.Path) (map[string]string, error) {
 	if err := check(ctx, path); err != nil {
-		return nil, s.fail(objectstore.OpTags, path, err)
+		return nil, s.fail(storeop.Tags, path, err)
 	}
 	output, err := s.client.GetObjectTagging(ctx, &s3.GetObjectTaggingInput{Bucket: s.bucket, Key: key(path)})
 	if err != nil {
-		return nil, s.fail(objectstore.OpTags, path, err)
+		return nil, s.fail(storeop.Tags, path, err)
 	}
 	tags := make(map[string]string, len(output.TagSet))
 	for _, tag := range output.TagSet {

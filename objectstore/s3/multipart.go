@@ -12,6 +12,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
+	"github.com/stardustdb/stardust/internal/store/s3pass"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/internal/store/wire"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -39,7 +41,7 @@ func (s *Store) CreateMultipart(ctx context.Context, path objectstore.Path, opti
 	}
 	h, err := headersOf(attributes)
 	if err := errors.Join(check(ctx, path), err); err != nil {
-		return "", s.fail(objectstore.OpCreateMultipart, path, err)
+		return "", s.fail(storeop.CreateMultipart, path, err)
 	}
 	output, err := s.client.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{
 		Bucket: s.bucket, Key: key(path), Tagging: tagging(options.Tags),
@@ -47,7 +49,7 @@ func (s *Store) CreateMultipart(ctx context.Context, path objectstore.Path, opti
 		ContentLanguage: h.contentLanguage, CacheControl: h.cacheControl, Metadata: h.metadata,
 	}, withoutChecksums, withStorage(options.Extensions), withVerbatim(verbatim))
 	if err != nil {
-		return "", s.fail(objectstore.OpCreateMultipart, path, err)
+		return "", s.fail(storeop.CreateMultipart, path, err)
 	}
 	return aws.ToString(output.UploadId), nil
 }
@@ -56,7 +58,7 @@ func (s *Store) CreateMultipart(ctx context.Context, path objectstore.Path, opti
 func (s *Store) UploadPart(ctx context.Context, path objectstore.Path, id string, number int, body objectstore.Body) (objectstore.Part, error) {
 	part, err := s.uploadPart(ctx, path, id, number, body)
 	if err != nil {
-		return objectstore.Part{}, s.fail(objectstore.OpUploadPart, path, err)
+		return objectstore.Part{}, s.fail(storeop.UploadPart, path, err)
 	}
 	return part, nil
 }
@@ -68,7 +70,7 @@ func (s *Store) uploadPart(ctx context.Context, path objectstore.Path, id string
 	if err := objectstore.CheckPartNumber(number); err != nil {
 		return objectstore.Part{}, err
 	}
-	verbatim, chosen := objectstore.S3PartOf(ctx)
+	verbatim, chosen := s3pass.PartOf(ctx)
 	if chosen {
 		return s.uploadPartVerbatim(ctx, path, id, number, body, verbatim)
 	}
@@ -122,7 +124,7 @@ func (s *Store) CompleteMultipart(ctx context.Context, path objectstore.Path, id
 	}
 	result, err := s.complete(ctx, path, id, parts, options)
 	if err != nil {
-		return nil, s.fail(objectstore.OpCompleteMultipart, path, err)
+		return nil, s.fail(storeop.CompleteMultipart, path, err)
 	}
 	return result, nil
 }
@@ -167,7 +169,7 @@ func (s *Store) AbortMultipart(ctx context.Context, path objectstore.Path, id st
 		_, err = s.client.AbortMultipartUpload(ctx, &s3.AbortMultipartUploadInput{Bucket: s.bucket, Key: key(path), UploadId: &id})
 	}
 	if err != nil {
-		return s.fail(objectstore.OpAbortMultipart, path, err)
+		return s.fail(storeop.AbortMultipart, path, err)
 	}
 	return nil
 }

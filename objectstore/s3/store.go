@@ -18,6 +18,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"github.com/stardustdb/stardust/internal/base/redact"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/internal/store/wire"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -99,7 +100,7 @@ const maxCopySize = 5 << 30
 func New(ctx context.Context, options Options) (*Store, error) {
 	secrets := new(redact.Secrets)
 	fail := func(err error) error {
-		return &objectstore.Error{Op: objectstore.OpOpen, Store: "s3://" + options.Bucket, Err: secrets.Hide(err)}
+		return &objectstore.Error{Op: storeop.Open, Store: "s3://" + options.Bucket, Err: secrets.Hide(err)}
 	}
 	if options.Bucket == "" || strings.ContainsAny(options.Bucket, "/?#") {
 		return nil, fail(fmt.Errorf("%w: bucket name %q", objectstore.ErrInvalidOption, options.Bucket))
@@ -223,7 +224,7 @@ func (s *Store) String() string { return s.name }
 
 func (s *Store) fail(op string, path objectstore.Path, err error) error {
 	err = s.withRefusal(classify(err))
-	if op == objectstore.OpList && errors.Is(err, objectstore.ErrNotFound) && s.endpointNamesBucket() {
+	if op == storeop.List && errors.Is(err, objectstore.ErrNotFound) && s.endpointNamesBucket() {
 		// The server has taken the second mention of the bucket for a key.
 		err = fmt.Errorf("%w: the endpoint already contains the bucket's name, %s; remove it there", objectstore.ErrInvalidOption, *s.bucket)
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/bucketformat"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/internal/testing/storetest"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -38,7 +39,7 @@ func TestAppendLearnsTheOutcomeOfAFailedRequest(t *testing.T) {
 	} {
 		l, fault := newLog(t, 0), c.first
 		l.script(func(op string, _ objectstore.Path) (f storetest.Fault) {
-			if op == objectstore.OpPut {
+			if op == storeop.Put {
 				f, fault = fault, f
 			}
 			return f

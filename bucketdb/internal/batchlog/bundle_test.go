@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/internal/testing/storetest"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -17,7 +18,7 @@ func TestBundlesSaveRequests(t *testing.T) {
 	}
 	var gets atomic.Int64
 	l.script(func(op string, _ objectstore.Path) storetest.Fault {
-		if op == objectstore.OpGet {
+		if op == storeop.Get {
 			gets.Add(1)
 		}
 		return storetest.Fault{}

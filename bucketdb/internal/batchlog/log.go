@@ -8,6 +8,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/bucketformat"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
 	"github.com/stardustdb/stardust/internal/storage/digest"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -177,7 +178,7 @@ func (l *Log) readObject(ctx context.Context, path objectstore.Path, prefetch bo
 	}
 	data = make([]byte, result.Meta.Size)
 	if _, err := io.ReadFull(result.Body, data); err != nil {
-		return nil, "", &objectstore.Error{Op: objectstore.OpGet, Store: l.store.String(), Path: string(path), Err: err}
+		return nil, "", &objectstore.Error{Op: storeop.Get, Store: l.store.String(), Path: string(path), Err: err}
 	}
 	return data, result.Meta.ETag, nil
 }

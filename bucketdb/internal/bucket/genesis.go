@@ -11,6 +11,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
 	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/internal/db/replica"
+	"github.com/stardustdb/stardust/internal/store/probe"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -80,7 +81,7 @@ func OpenOrCreate(ctx context.Context, store objectstore.Store) (*Bucket, error)
 	if err := CheckNoLog(ctx, store); err != nil {
 		return nil, err
 	}
-	if err := objectstore.ProbeCreate(ctx, store, ""); errors.Is(err, objectstore.ErrUnsupported) {
+	if err := probe.CreateOnly(ctx, store, ""); errors.Is(err, objectstore.ErrUnsupported) {
 		return nil, fmt.Errorf("%w; without them two writers could overwrite each other's commits. Use a store that has them, or copy a backup of the file there", err)
 	} else if err != nil {
 		return nil, err

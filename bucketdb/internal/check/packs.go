@@ -13,6 +13,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/bucketformat"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
 	"github.com/stardustdb/stardust/internal/db/replica"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -173,7 +174,7 @@ func (c *checker) readPack(ctx context.Context, p bucketformat.PackRef) ([]byte,
 	defer result.Body.Close()
 	data := make([]byte, min(p.Size, result.Meta.Size))
 	if _, err := io.ReadFull(result.Body, data); err != nil {
-		return nil, &objectstore.Error{Op: objectstore.OpGet, Store: c.Bucket.Store.String(), Path: string(path), Err: err}
+		return nil, &objectstore.Error{Op: storeop.Get, Store: c.Bucket.Store.String(), Path: string(path), Err: err}
 	}
 	return data, c.Bucket.CheckPackSize(p, result.Meta.Size)
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/stardustdb/stardust/internal/storage/seal"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -100,7 +101,7 @@ func (s *Store) readStored(ctx context.Context, path objectstore.Path, start, en
 	}
 	data := make([]byte, end-start)
 	if _, err := io.ReadFull(result.Body, data); err != nil {
-		return nil, nil, s.wrapError(objectstore.OpGet, path, err)
+		return nil, nil, s.wrapError(storeop.Get, path, err)
 	}
 	return result, data, nil
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
 	"github.com/stardustdb/stardust/internal/storage/seal"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -29,7 +30,7 @@ func (s *Store) Get(ctx context.Context, path objectstore.Path, options *objects
 			err = objectstore.ErrUnsupported // an open-ended range cannot be mapped to blocks without the object's size
 		}
 		if err != nil {
-			return nil, s.wrapError(objectstore.OpGet, path, err)
+			return nil, s.wrapError(storeop.Get, path, err)
 		}
 		reader, ok := ctx.Value(exactReaderKey{}).(*exactReader)
 		if ok && end-start < maxExactRange {
@@ -42,7 +43,7 @@ func (s *Store) Get(ctx context.Context, path objectstore.Path, options *objects
 		return nil, err
 	}
 	if err := s.decryptResult(result, path, asked, damage.IsTolerated(ctx)); err != nil {
-		return nil, errors.Join(s.wrapError(objectstore.OpGet, path, err), closeBody(result))
+		return nil, errors.Join(s.wrapError(storeop.Get, path, err), closeBody(result))
 	}
 	return result, nil
 }
@@ -117,7 +118,7 @@ func (b *decrypter) Read(p []byte) (int, error) {
 
 func (b *decrypter) readNextBlock() error {
 	if b.next > b.last {
-		return b.store.wrapError(objectstore.OpGet, b.path, io.ErrUnexpectedEOF)
+		return b.store.wrapError(storeop.Get, b.path, io.ErrUnexpectedEOF)
 	}
 	size := encryptedBlockSize
 	if b.next == b.last {
@@ -131,7 +132,7 @@ func (b *decrypter) readNextBlock() error {
 		if err == io.EOF {
 			err = io.ErrUnexpectedEOF
 		}
-		return b.store.wrapError(objectstore.OpGet, b.path, err)
+		return b.store.wrapError(storeop.Get, b.path, err)
 	}
 	data, err := b.decryptBlock(block[:seal.SaltSize], block[seal.SaltSize:])
 	if err != nil {

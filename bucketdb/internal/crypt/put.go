@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/stardustdb/stardust/internal/storage/seal"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -14,12 +15,12 @@ import (
 // memory.
 func (s *Store) Put(ctx context.Context, path objectstore.Path, body objectstore.Body, options *objectstore.PutOptions) (*objectstore.PutResult, error) {
 	if err := body.Validate(); err != nil {
-		return nil, s.wrapError(objectstore.OpPut, path, err)
+		return nil, s.wrapError(storeop.Put, path, err)
 	}
 	if !body.Replayable() {
 		data, err := body.ReadAll()
 		if err != nil {
-			return nil, s.wrapError(objectstore.OpPut, path, err)
+			return nil, s.wrapError(storeop.Put, path, err)
 		}
 		body = objectstore.Bytes(data)
 	}

@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/client"
 	"github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/internal/gateway/api"
 	"github.com/stardustdb/stardust/internal/gateway/grant"
@@ -24,7 +23,7 @@ func dustOf(t *testing.T, text string) *stardust.Document {
 	return document
 }
 
-func driveAttributes(t *testing.T, c *client.Client) {
+func driveAttributes(t *testing.T, c *pageClient) {
 	t.Helper()
 	written, err := c.Write(t.Context(), "described", strings.NewReader(""), nil)
 	if err != nil {
@@ -127,7 +126,7 @@ func TestWhatWasReadCanBeWrittenBackAndUndoesNoWrite(t *testing.T) {
 		db := openDB(t)
 		options := &stardust.PutOptions{Parents: true, File: &stardust.FileAttributes{HasMode: true, Mode: 0o600}}
 		_, errWrite := db.Tree().WriteFile(root+"/f", []byte("old"), options)
-		c, err := client.New(serve(t, api.New(db, nil), &grant.Grant{Write: true, Root: root}), nil)
+		c, err := newClient(serve(t, api.New(db, nil), &grant.Grant{Write: true, Root: root}), nil)
 		kit.Must(t, errWrite, err)
 		var all attributes.Set
 		read, err := c.Attributes(t.Context(), "f", 0)

@@ -59,7 +59,7 @@ func text(t *testing.T, r io.ReadCloser, err error) string {
 func TestTheClientDrivesEveryOperationOfTheDocument(t *testing.T) {
 	h := api.New(openDB(t), &api.Options{Uploads: filepath.Join(t.TempDir(), "uploads")})
 	d := newDocumented(t, h)
-	c, err := client.New(serve(t, h, nil), &client.Options{HTTP: &http.Client{Transport: d}})
+	c, err := newClient(serve(t, h, nil), &client.Options{HTTP: &http.Client{Transport: d}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -75,7 +75,7 @@ func TestTheClientDrivesEveryOperationOfTheDocument(t *testing.T) {
 	d.all()
 }
 
-func driveObjects(t *testing.T, c *client.Client) {
+func driveObjects(t *testing.T, c *pageClient) {
 	t.Helper()
 	ctx := t.Context()
 	o := c.Objects(0)
@@ -130,12 +130,12 @@ func driveObjects(t *testing.T, c *client.Client) {
 	if err := o.Remove(ctx, created[0].Entity, 0); err != nil {
 		t.Errorf("remove: %v", err)
 	}
-	if got, err := o.CallDUST(ctx, "path", "entity 2"); err != nil || !strings.Contains(got, "moved.txt") || strings.Contains(got, `"`) {
+	if got, err := c.CallDUST(ctx, "path", "entity 2"); err != nil || !strings.Contains(got, "moved.txt") || strings.Contains(got, `"`) {
 		t.Errorf("path in DUST: %q, %v", got, err)
 	}
 }
 
-func driveFiles(t *testing.T, c *client.Client) {
+func driveFiles(t *testing.T, c *pageClient) {
 	t.Helper()
 	ctx := t.Context()
 	record, err := c.Write(ctx, "a/ü b?.txt", strings.NewReader("first"), nil)
@@ -197,7 +197,7 @@ func driveFiles(t *testing.T, c *client.Client) {
 	}
 }
 
-func checkArchives(ctx context.Context, t *testing.T, c *client.Client) {
+func checkArchives(ctx context.Context, t *testing.T, c *pageClient) {
 	t.Helper()
 	archive, err := c.Archive(ctx, "a", "tar", 0)
 	packed := text(t, archive, err)
@@ -232,7 +232,7 @@ func checkArchives(ctx context.Context, t *testing.T, c *client.Client) {
 	}
 }
 
-func driveHistory(t *testing.T, c *client.Client) {
+func driveHistory(t *testing.T, c *pageClient) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -277,7 +277,7 @@ func driveHistory(t *testing.T, c *client.Client) {
 	}
 }
 
-func driveUploads(t *testing.T, c *client.Client) {
+func driveUploads(t *testing.T, c *pageClient) {
 	t.Helper()
 	ctx := t.Context()
 	const content = "an upload in pieces"
@@ -311,7 +311,7 @@ func driveUploads(t *testing.T, c *client.Client) {
 	}
 }
 
-func driveSeveral(t *testing.T, c *client.Client) {
+func driveSeveral(t *testing.T, c *pageClient) {
 	t.Helper()
 	ctx := t.Context()
 	for _, path := range []string{"several/one", "several/two", "several/sub/three"} {

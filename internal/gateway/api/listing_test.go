@@ -15,7 +15,7 @@ import (
 	"github.com/stardustdb/stardust/internal/gateway/api"
 )
 
-func driveListing(t *testing.T, c *client.Client) {
+func driveListing(t *testing.T, c *pageClient) {
 	t.Helper()
 	ctx := t.Context()
 	natural := []string{"z", "apple", "Éclair", "IMG_0", "IMG_1.jpg", "img_02.jpg", "IMG_10.jpg", "IMG_999999999", "IMG_10000000000000000000", "Zebra"}
@@ -27,13 +27,13 @@ func driveListing(t *testing.T, c *client.Client) {
 			t.Fatal(err)
 		}
 	}
-	for _, o := range []client.ListingOptions{{}, {Sort: "size", Descending: true}, {Sort: "time", Descending: true}} {
+	for _, o := range []ListingOptions{{}, {Sort: "size", Descending: true}, {Sort: "time", Descending: true}} {
 		o.Names = true
 		if got, err := c.Listing(ctx, "sorted", &o); err != nil || !slices.Equal(got.Names, natural) || got.Directories != 1 {
 			t.Errorf("%+v: %q, %v", o, got.Names, err)
 		}
 	}
-	got, err := c.Listing(ctx, "sorted", &client.ListingOptions{Offset: 2, Limit: 1, Find: "Zebra"})
+	got, err := c.Listing(ctx, "sorted", &ListingOptions{Offset: 2, Limit: 1, Find: "Zebra"})
 	if err != nil || got.Count != 10 || len(got.Entries) != 1 || got.Entries[0].Name != "Éclair" || got.Entries[0].Modified.Unix() != 999 || *got.Position != 9 {
 		t.Errorf("a part: %+v, %v", got, err)
 	}
@@ -62,13 +62,13 @@ func TestALargeListingStaysAtItsRevision(t *testing.T) {
 	if _, err := db.Tree().Create(nodes...); err != nil {
 		t.Fatal(err)
 	}
-	c, _ := client.New(serve(t, api.New(db, nil), nil), nil)
+	c, _ := newClient(serve(t, api.New(db, nil), nil), nil)
 	first, err := c.Listing(t.Context(), "", nil)
 	if _, _, failed := db.Tree().MakeDirectories("a"); errors.Join(err, failed) != nil {
 		t.Fatal(err, failed)
 	}
 	for at, want := range map[int64]string{first.Revision: "n2000", 0: "n1999"} {
-		if got, err := c.Listing(t.Context(), "", &client.ListingOptions{At: at, Offset: 2000}); err != nil || got.Entries[0].Name != want {
+		if got, err := c.Listing(t.Context(), "", &ListingOptions{At: at, Offset: 2000}); err != nil || got.Entries[0].Name != want {
 			t.Errorf("at %d: %+v, %v", at, got.Entries[:1], err)
 		}
 	}
@@ -80,7 +80,7 @@ func TestAnUploadsTimeKeepsThePermissions(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, _ := client.New(serve(t, api.New(db, nil), nil), nil)
+	c, _ := newClient(serve(t, api.New(db, nil), nil), nil)
 	_, err = c.Write(t.Context(), "run", strings.NewReader("2"), &client.WriteOptions{Modified: time.Unix(5, 0)})
 	if kept, _ := db.Tree().FileAttributes(old.Entity); err != nil || kept.Mode != fs.FileMode(0o750) || kept.ModTime.Unix() != 5 {
 		t.Errorf("%+v, %v", kept, err)

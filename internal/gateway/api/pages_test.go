@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/client"
 	"github.com/stardustdb/stardust/internal/gateway/api"
 )
 
@@ -21,7 +20,7 @@ func TestAllPagesOfAListingShowOneRevision(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, err := client.New(serve(t, api.New(db, nil), nil), nil)
+	c, err := newClient(serve(t, api.New(db, nil), nil), nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -20,7 +20,7 @@ import (
 	"github.com/stardustdb/stardust/internal/testing/kit"
 )
 
-func driveQueries(t *testing.T, c *client.Client) {
+func driveQueries(t *testing.T, c *pageClient) {
 	t.Helper()
 	ctx := t.Context()
 	paths := []string{"bills/one", "bills/two"}
@@ -28,9 +28,9 @@ func driveQueries(t *testing.T, c *client.Client) {
 		_, err := c.Write(ctx, path, strings.NewReader(""), nil)
 		kit.Must(t, err)
 	}
-	kit.Must(t, c.PatchAll(ctx, &client.PatchRequest{Paths: paths, Add: map[string][]string{"labels": {"paid"}}}))
+	kit.Must(t, c.PatchAll(ctx, &PatchRequest{Paths: paths, Add: map[string][]string{"labels": {"paid"}}}))
 	tally, err := c.Tally(ctx, 0, "bills")
-	if tally != (client.Tally{Directories: 1, FilesBeneath: 2}) {
+	if tally != (Tally{Directories: 1, FilesBeneath: 2}) {
 		t.Errorf("the tally: %+v, %v", tally, err)
 	}
 	words, err := c.ConditionsAsWords(ctx, "bills", "PAID two", 0)
@@ -46,7 +46,7 @@ func driveQueries(t *testing.T, c *client.Client) {
 	conditions, errConditions := c.Conditions(ctx, "bills", suggestions[0].Text, 0)
 	count, errCount := c.Count(ctx, "bills", nil, &client.FindOptions{Where: conditions.Where, Name: conditions.Name})
 	facets, errFacets := c.Facets(ctx, "labels", "bills", nil, nil)
-	listing, errListing := c.Listing(ctx, "bills", &client.ListingOptions{Select: "labels"})
+	listing, errListing := c.Listing(ctx, "bills", &ListingOptions{Select: "labels"})
 	commits, errCommits := c.Commits(ctx, "bills", 0, 1)
 	kit.Must(t, cmp.Or(errConditions, errCount, errFacets, errListing, errCommits))
 	first := listing.Entries[0]
@@ -62,7 +62,7 @@ func TestTheClientCountsExactValuesInAnyRevision(t *testing.T) {
 	past, err := db.Snapshot()
 	kit.Must(t, err)
 	putWithAttributes(t, db, "docs/b", "v [paid true]")
-	c, err := client.New(serve(t, api.New(db, nil), &grant.Grant{}), nil)
+	c, err := newClient(serve(t, api.New(db, nil), &grant.Grant{}), nil)
 	kit.Must(t, err)
 	for want, options := range []*client.FindOptions{{Where: []string{"v=1"}}, {Kind: "file", At: past.Revision()}, {Kind: "file", Limit: 1}, nil} {
 		got, err := c.Count(t.Context(), "docs", stardust.Filter{"archived": stardust.Filter{"$ne": true}}, options)

@@ -22,7 +22,6 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/client"
 	"github.com/stardustdb/stardust/internal/gateway/api"
 	"github.com/stardustdb/stardust/internal/gateway/grant"
 )
@@ -95,7 +94,7 @@ func TestAnUploadGoesOnWhereItsConnectionBroke(t *testing.T) {
 	if err := conn.Close(); err != nil {
 		t.Fatal(err)
 	}
-	c, err := client.New(base, nil)
+	c, err := newClient(base, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -282,7 +281,7 @@ func TestAnUploadIsThereForItsOwnerAlone(t *testing.T) {
 	if resp, _ := tus(t, "POST", others["reading only"]+"/v1/uploads", creation("x", 1), nil); resp.StatusCode != http.StatusForbidden {
 		t.Errorf("who may only read begins one: %s", resp.Status)
 	}
-	var list []api.Unfinished
+	var list []Unfinished
 	if _, text := tus(t, "GET", ann+"/v1/uploads", nil, nil); json.Unmarshal([]byte(text), &list) != nil || len(list) != 1 || list[0].Path != "file" {
 		t.Errorf("its owner sees %s", text)
 	}
@@ -343,7 +342,7 @@ func TestBadUploadsAreRefused(t *testing.T) {
 
 func TestAnEmptyUploadIsAnEmptyFile(t *testing.T) {
 	db := openDB(t)
-	c, err := client.New(serve(t, api.New(db, &api.Options{Uploads: filepath.Join(t.TempDir(), "uploads")}), nil), nil)
+	c, err := newClient(serve(t, api.New(db, &api.Options{Uploads: filepath.Join(t.TempDir(), "uploads")}), nil), nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -37,7 +37,7 @@ func TestTheClientFindsAllMatchesOfOneRevision(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, err := client.New(serve(t, api.New(db, &api.Options{Uploads: t.TempDir()}), &grant.Grant{Write: true}), nil)
+	c, err := newClient(serve(t, api.New(db, &api.Options{Uploads: t.TempDir()}), &grant.Grant{Write: true}), nil)
 	if err != nil {
 		t.Fatal(err)
 	}

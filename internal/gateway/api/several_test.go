@@ -14,14 +14,13 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/client"
 	"github.com/stardustdb/stardust/internal/gateway/api"
 	"github.com/stardustdb/stardust/internal/gateway/grant"
 )
 
-func connect(t *testing.T, base string) *client.Client {
+func connect(t *testing.T, base string) *pageClient {
 	t.Helper()
-	c, err := client.New(base, nil)
+	c, err := newClient(base, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,14 +8,13 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/client"
 	"github.com/stardustdb/stardust/history"
 	"github.com/stardustdb/stardust/internal/gateway/api"
 	"github.com/stardustdb/stardust/internal/gateway/grant"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 )
 
-func driveUndo(t *testing.T, c *client.Client) {
+func driveUndo(t *testing.T, c *pageClient) {
 	t.Helper()
 	ctx := t.Context()
 	must := func(err error) {
@@ -53,8 +52,8 @@ func driveUndo(t *testing.T, c *client.Client) {
 
 func TestThePastBeyondARootStaysOutOfReach(t *testing.T) {
 	h := api.New(openDB(t), nil)
-	as := func(g *grant.Grant) *client.Client {
-		c, _ := client.New(serve(t, h, g), nil)
+	as := func(g *grant.Grant) *pageClient {
+		c, _ := newClient(serve(t, h, g), nil)
 		return c
 	}
 	ctx, owner, guest := t.Context(), as(&grant.Grant{Name: "ann", Write: true}), as(&grant.Grant{Name: "bob", Write: true, Root: "home"})
@@ -122,7 +121,7 @@ func TestRunsTellOnlyWhatAGrantShows(t *testing.T) {
 		"4 [] false;0 [midway] true;": {Name: "ann"},
 		"3 [] false;":                 {Name: "bob", Root: "home"},
 	} {
-		c, _ := client.New(serve(t, api.New(db, nil), g), nil)
+		c, _ := newClient(serve(t, api.New(db, nil), g), nil)
 		runs, err := c.Runs(t.Context(), "", 0, 0)
 		var got strings.Builder
 		for _, run := range runs {
@@ -136,7 +135,7 @@ func TestRunsTellOnlyWhatAGrantShows(t *testing.T) {
 
 func TestHistoryChangesNoAttributeThatAnAccountMayNotPatch(t *testing.T) {
 	db, ctx := openDB(t), t.Context()
-	c, _ := client.New(serve(t, api.New(db, nil), &grant.Grant{Name: "bob", Write: true, Root: "home"}), nil)
+	c, _ := newClient(serve(t, api.New(db, nil), &grant.Grant{Name: "bob", Write: true, Root: "home"}), nil)
 	put := func(content, attributes string) int64 {
 		document, err := stardust.Parse([]byte(attributes), stardust.JSON)
 		kit.Must(t, err)
@@ -173,7 +172,7 @@ func TestEveryRequestTellsItsCommit(t *testing.T) {
 	db := openDB(t)
 	_, err := db.Tree().Mkdir("home", nil)
 	kit.Must(t, err)
-	c, _ := client.New(serve(t, api.New(db, &api.Options{Uploads: t.TempDir()}), &grant.Grant{Name: "bob", Write: true, Root: "home"}), nil)
+	c, _ := newClient(serve(t, api.New(db, &api.Options{Uploads: t.TempDir()}), &grant.Grant{Name: "bob", Write: true, Root: "home"}), nil)
 	ctx, commits := stardust.TrackCommits(t.Context())
 	told := func(_ any, err error) int64 {
 		t.Helper()

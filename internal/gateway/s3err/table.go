@@ -94,8 +94,6 @@ const (
 	MethodNotAllowed
 	NotImplemented
 	BehindNotImplemented
-	// Deprecated: no request is answered with it.
-	RefusedByPolicy
 	EncodingInvalid
 	LimitInvalid
 	PartMarkerInvalid
@@ -162,7 +160,6 @@ const (
 	RetainDateInvalid
 	RetainDatePast
 	LockNotConfigured
-	NoSuchObjectLock
 
 	// Multipart uploads.
 	NoSuchUpload
@@ -299,7 +296,6 @@ func (r Row) definition() errorDefinition {
 		MethodNotAllowed:         {"MethodNotAllowed", http.StatusMethodNotAllowed, "The specified method is not allowed against this resource."},
 		NotImplemented:           {"NotImplemented", http.StatusNotImplemented, "A header you provided implies functionality that is not implemented."},
 		BehindNotImplemented:     {"NotImplemented", http.StatusNotImplemented, "The store behind this endpoint cannot do this."},
-		RefusedByPolicy:          {"InvalidRequest", http.StatusBadRequest, "%v"},
 		EncodingInvalid:          {"InvalidArgument", http.StatusBadRequest, "Invalid Encoding Method specified in Request"},
 		LimitInvalid:             {"InvalidArgument", http.StatusBadRequest, "Argument %s must be an integer between 0 and 2147483647"},
 		PartMarkerInvalid:        {"InvalidArgument", http.StatusBadRequest, "Provided %s not an integer or within integer range"},
@@ -366,7 +362,6 @@ func (r Row) definition() errorDefinition {
 		RetainDateInvalid:      {"InvalidArgument", http.StatusBadRequest, "The retain until date must be provided in ISO 8601 format"},
 		RetainDatePast:         {"InvalidArgument", http.StatusBadRequest, "The retain until date must be in the future!"},
 		LockNotConfigured:      {"InvalidRequest", http.StatusBadRequest, "Bucket is missing Object Lock Configuration"},
-		NoSuchObjectLock:       {"NoSuchObjectLockConfiguration", http.StatusNotFound, "The specified object does not have a ObjectLock configuration"},
 
 		NoSuchUpload:        {"NoSuchUpload", http.StatusNotFound, "The specified multipart upload does not exist. The upload ID may be invalid, or the upload may have been aborted or completed."},
 		UploadIDMissing:     {"InvalidArgument", http.StatusBadRequest, "This operation does not accept partNumber without uploadId"},

@@ -86,7 +86,7 @@ func TestRowsGetWhatTheirMessagesName(t *testing.T) {
 		})
 	})
 	for name := range verbs {
-		if !used[name] && name != "RefusedByPolicy" && name != "NoSuchObjectLock" { // they stay for programs that name them
+		if !used[name] {
 			t.Errorf("no one uses the row %s", name)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"github.com/stardustdb/stardust/internal/gateway/fusemount"
-	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 )
 
 // maxHidden is how many keys that are not valid paths one listing logs.
@@ -111,7 +111,7 @@ func (l *listing) nextEntry(request context.Context) (ok bool, errno syscall.Err
 		switch {
 		case got.err != nil:
 			l.close()
-			return false, l.directory.bucket.logFailure(objectstore.OpList, l.directory.prefix, got.err)
+			return false, l.directory.bucket.logFailure(storeop.List, l.directory.prefix, got.err)
 		case !ok:
 			if l.hidden > maxHidden {
 				l.directory.bucket.log.Warn("more keys are not valid paths", "prefix", l.directory.prefix, "keys", l.hidden-maxHidden)

@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/internal/testing/logtest"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/mirror"
@@ -110,7 +111,7 @@ type counted struct {
 func (c *counted) Get(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	c.gets.Add(1)
 	if c.fail.Load() {
-		return nil, &objectstore.Error{Op: objectstore.OpGet, Path: string(path), Err: objectstore.ErrPermissionDenied}
+		return nil, &objectstore.Error{Op: storeop.Get, Path: string(path), Err: objectstore.ErrPermissionDenied}
 	}
 	return c.Store.Get(ctx, path, options)
 }

@@ -3,6 +3,7 @@ package intercept
 import (
 	"context"
 
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -41,7 +42,7 @@ func (s *Store) ForwardS3(ctx context.Context, request *objectstore.S3Request) (
 		return nil, err
 	}
 	// As with a Store's own calls, only the bytes of objects count as received.
-	if s.hooks.Receive != nil && call.Op == objectstore.OpGet {
+	if s.hooks.Receive != nil && call.Op == storeop.Get {
 		received := objectstore.GetResult{Body: response.Body}
 		s.hooks.Receive(ctx, call, &received)
 		response.Body = received.Body

@@ -4,13 +4,14 @@ import (
 	"context"
 	"iter"
 
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
 // PutMultipart implements objectstore.Store.
 func (s *Store) PutMultipart(ctx context.Context, path objectstore.Path, options *objectstore.MultipartOptions) (objectstore.Upload, error) {
 	var inner objectstore.Upload
-	err := s.hooks.do(ctx, Call{Op: objectstore.OpCreateMultipart, Path: path}, func(ctx context.Context) (err error) {
+	err := s.hooks.do(ctx, Call{Op: storeop.CreateMultipart, Path: path}, func(ctx context.Context) (err error) {
 		inner, err = s.inner.PutMultipart(ctx, path, options)
 		return err
 	})
@@ -27,7 +28,7 @@ type upload struct {
 }
 
 func (u *upload) PutPart(ctx context.Context, number int, body objectstore.Body) error {
-	call := Call{Op: objectstore.OpUploadPart, Path: u.path, Size: body.Size()}
+	call := Call{Op: storeop.UploadPart, Path: u.path, Size: body.Size()}
 	body = u.store.hooks.send(ctx, call, body)
 	return u.store.hooks.do(ctx, call, func(ctx context.Context) error {
 		return u.inner.PutPart(ctx, number, body)
@@ -36,7 +37,7 @@ func (u *upload) PutPart(ctx context.Context, number int, body objectstore.Body)
 
 func (u *upload) Complete(ctx context.Context) (*objectstore.PutResult, error) {
 	var result *objectstore.PutResult
-	err := u.store.hooks.do(ctx, Call{Op: objectstore.OpCompleteMultipart, Path: u.path}, func(ctx context.Context) (err error) {
+	err := u.store.hooks.do(ctx, Call{Op: storeop.CompleteMultipart, Path: u.path}, func(ctx context.Context) (err error) {
 		result, err = u.inner.Complete(ctx)
 		return err
 	})
@@ -47,17 +48,17 @@ func (u *upload) Complete(ctx context.Context) (*objectstore.PutResult, error) {
 }
 
 func (u *upload) Abort(ctx context.Context) error {
-	return u.store.hooks.do(ctx, Call{Op: objectstore.OpAbortMultipart, Path: u.path}, u.inner.Abort)
+	return u.store.hooks.do(ctx, Call{Op: storeop.AbortMultipart, Path: u.path}, u.inner.Abort)
 }
 
 // CreateMultipart implements objectstore.MultipartStore.
 func (s *Store) CreateMultipart(ctx context.Context, path objectstore.Path, options *objectstore.MultipartOptions) (string, error) {
 	inner, ok := s.inner.(objectstore.MultipartStore)
 	if !ok {
-		return "", s.unsupported(objectstore.OpCreateMultipart, path)
+		return "", s.unsupported(storeop.CreateMultipart, path)
 	}
 	var id string
-	err := s.hooks.do(ctx, Call{Op: objectstore.OpCreateMultipart, Path: path}, func(ctx context.Context) (err error) {
+	err := s.hooks.do(ctx, Call{Op: storeop.CreateMultipart, Path: path}, func(ctx context.Context) (err error) {
 		id, err = inner.CreateMultipart(ctx, path, options)
 		return err
 	})
@@ -71,10 +72,10 @@ func (s *Store) CreateMultipart(ctx context.Context, path objectstore.Path, opti
 func (s *Store) UploadPart(ctx context.Context, path objectstore.Path, id string, number int, body objectstore.Body) (objectstore.Part, error) {
 	inner, ok := s.inner.(objectstore.MultipartStore)
 	if !ok {
-		return objectstore.Part{}, s.unsupported(objectstore.OpUploadPart, path)
+		return objectstore.Part{}, s.unsupported(storeop.UploadPart, path)
 	}
 	var part objectstore.Part
-	call := Call{Op: objectstore.OpUploadPart, Path: path, Size: body.Size()}
+	call := Call{Op: storeop.UploadPart, Path: path, Size: body.Size()}
 	body = s.hooks.send(ctx, call, body)
 	err := s.hooks.do(ctx, call, func(ctx context.Context) (err error) {
 		part, err = inner.UploadPart(ctx, path, id, number, body)
@@ -90,10 +91,10 @@ func (s *Store) UploadPart(ctx context.Context, path objectstore.Path, id string
 func (s *Store) CompleteMultipart(ctx context.Context, path objectstore.Path, id string, parts []objectstore.Part, options *objectstore.CompleteOptions) (*objectstore.PutResult, error) {
 	inner, ok := s.inner.(objectstore.MultipartStore)
 	if !ok {
-		return nil, s.unsupported(objectstore.OpCompleteMultipart, path)
+		return nil, s.unsupported(storeop.CompleteMultipart, path)
 	}
 	var result *objectstore.PutResult
-	err := s.hooks.do(ctx, Call{Op: objectstore.OpCompleteMultipart, Path: path}, func(ctx context.Context) (err error) {
+	err := s.hooks.do(ctx, Call{Op: storeop.CompleteMultipart, Path: path}, func(ctx context.Context) (err error) {
 		result, err = inner.CompleteMultipart(ctx, path, id, parts, options)
 		return err
 	})
@@ -107,19 +108,19 @@ func (s *Store) CompleteMultipart(ctx context.Context, path objectstore.Path, id
 func (s *Store) AbortMultipart(ctx context.Context, path objectstore.Path, id string) error {
 	inner, ok := s.inner.(objectstore.MultipartStore)
 	if !ok {
-		return s.unsupported(objectstore.OpAbortMultipart, path)
+		return s.unsupported(storeop.AbortMultipart, path)
 	}
-	return s.hooks.do(ctx, Call{Op: objectstore.OpAbortMultipart, Path: path}, func(ctx context.Context) error {
+	return s.hooks.do(ctx, Call{Op: storeop.AbortMultipart, Path: path}, func(ctx context.Context) error {
 		return inner.AbortMultipart(ctx, path, id)
 	})
 }
 
 // ListParts implements objectstore.MultipartStore.
 func (s *Store) ListParts(ctx context.Context, path objectstore.Path, id string) iter.Seq2[objectstore.Part, error] {
-	return Seq(ctx, s, Call{Op: objectstore.OpListParts, Path: path}, func(ctx context.Context) iter.Seq2[objectstore.Part, error] {
+	return Seq(ctx, s, Call{Op: storeop.ListParts, Path: path}, func(ctx context.Context) iter.Seq2[objectstore.Part, error] {
 		inner, ok := s.inner.(objectstore.MultipartStore)
 		if !ok {
-			return Fail[objectstore.Part](s.unsupported(objectstore.OpListParts, path))
+			return Fail[objectstore.Part](s.unsupported(storeop.ListParts, path))
 		}
 		return inner.ListParts(ctx, path, id)
 	})
@@ -127,11 +128,11 @@ func (s *Store) ListParts(ctx context.Context, path objectstore.Path, id string)
 
 // ListMultiparts implements objectstore.MultipartStore.
 func (s *Store) ListMultiparts(ctx context.Context, prefix string) iter.Seq2[objectstore.MultipartUpload, error] {
-	call := Call{Op: objectstore.OpListMultiparts, Path: objectstore.Path(prefix)}
+	call := Call{Op: storeop.ListMultiparts, Path: objectstore.Path(prefix)}
 	return Seq(ctx, s, call, func(ctx context.Context) iter.Seq2[objectstore.MultipartUpload, error] {
 		inner, ok := s.inner.(objectstore.MultipartStore)
 		if !ok {
-			return Fail[objectstore.MultipartUpload](s.unsupported(objectstore.OpListMultiparts, objectstore.Path(prefix)))
+			return Fail[objectstore.MultipartUpload](s.unsupported(storeop.ListMultiparts, objectstore.Path(prefix)))
 		}
 		return inner.ListMultiparts(ctx, prefix)
 	})

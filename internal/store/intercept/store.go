@@ -4,6 +4,7 @@ import (
 	"context"
 	"iter"
 
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -26,9 +27,9 @@ func (s *Store) String() string { return s.inner.String() }
 
 // Get implements objectstore.Store.
 func (s *Store) Get(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
-	call := Call{Op: objectstore.OpGet, Path: path}
+	call := Call{Op: storeop.Get, Path: path}
 	if options != nil && options.Head {
-		call.Op = objectstore.OpHead
+		call.Op = storeop.Head
 	}
 	end, err := s.hooks.begin(ctx, call)
 	if err != nil {
@@ -62,7 +63,7 @@ func (s *Store) Get(ctx context.Context, path objectstore.Path, options *objects
 // Put implements objectstore.Store.
 func (s *Store) Put(ctx context.Context, path objectstore.Path, body objectstore.Body, options *objectstore.PutOptions) (*objectstore.PutResult, error) {
 	var result *objectstore.PutResult
-	call := Call{Op: objectstore.OpPut, Path: path, Size: body.Size()}
+	call := Call{Op: storeop.Put, Path: path, Size: body.Size()}
 	body = s.hooks.send(ctx, call, body)
 	err := s.hooks.do(ctx, call, func(ctx context.Context) (err error) {
 		result, err = s.inner.Put(ctx, path, body, options)
@@ -76,14 +77,14 @@ func (s *Store) Put(ctx context.Context, path objectstore.Path, body objectstore
 
 // Delete implements objectstore.Store.
 func (s *Store) Delete(ctx context.Context, path objectstore.Path) error {
-	return s.hooks.do(ctx, Call{Op: objectstore.OpDelete, Path: path}, func(ctx context.Context) error {
+	return s.hooks.do(ctx, Call{Op: storeop.Delete, Path: path}, func(ctx context.Context) error {
 		return s.inner.Delete(ctx, path)
 	})
 }
 
 // List implements objectstore.Store.
 func (s *Store) List(ctx context.Context, options *objectstore.ListOptions) iter.Seq2[objectstore.ObjectMeta, error] {
-	call := Call{Op: objectstore.OpList}
+	call := Call{Op: storeop.List}
 	if options != nil {
 		call.Path = objectstore.Path(options.Prefix)
 	}
@@ -95,7 +96,7 @@ func (s *Store) List(ctx context.Context, options *objectstore.ListOptions) iter
 // ListWithDelimiter implements objectstore.Store.
 func (s *Store) ListWithDelimiter(ctx context.Context, options *objectstore.ListOptions) (*objectstore.ListResult, error) {
 	var result *objectstore.ListResult
-	call := Call{Op: objectstore.OpListWithDelimiter}
+	call := Call{Op: storeop.ListWithDelimiter}
 	if options != nil {
 		call.Path = objectstore.Path(options.Prefix)
 	}
@@ -111,14 +112,14 @@ func (s *Store) ListWithDelimiter(ctx context.Context, options *objectstore.List
 
 // Copy implements objectstore.Store.
 func (s *Store) Copy(ctx context.Context, from, to objectstore.Path, options *objectstore.CopyOptions) error {
-	return s.hooks.do(ctx, Call{Op: objectstore.OpCopy, Path: from, To: to}, func(ctx context.Context) error {
+	return s.hooks.do(ctx, Call{Op: storeop.Copy, Path: from, To: to}, func(ctx context.Context) error {
 		return s.inner.Copy(ctx, from, to, options)
 	})
 }
 
 // Rename implements objectstore.Store.
 func (s *Store) Rename(ctx context.Context, from, to objectstore.Path, options *objectstore.CopyOptions) error {
-	return s.hooks.do(ctx, Call{Op: objectstore.OpRename, Path: from, To: to}, func(ctx context.Context) error {
+	return s.hooks.do(ctx, Call{Op: storeop.Rename, Path: from, To: to}, func(ctx context.Context) error {
 		return s.inner.Rename(ctx, from, to, options)
 	})
 }
@@ -127,10 +128,10 @@ func (s *Store) Rename(ctx context.Context, from, to objectstore.Path, options *
 func (s *Store) Tags(ctx context.Context, path objectstore.Path) (map[string]string, error) {
 	inner, ok := s.inner.(objectstore.TagReader)
 	if !ok {
-		return nil, s.unsupported(objectstore.OpTags, path)
+		return nil, s.unsupported(storeop.Tags, path)
 	}
 	var tags map[string]string
-	err := s.hooks.do(ctx, Call{Op: objectstore.OpTags, Path: path}, func(ctx context.Context) (err error) {
+	err := s.hooks.do(ctx, Call{Op: storeop.Tags, Path: path}, func(ctx context.Context) (err error) {
 		tags, err = inner.Tags(ctx, path)
 		return err
 	})
@@ -141,7 +142,7 @@ func (s *Store) Tags(ctx context.Context, path objectstore.Path) (map[string]str
 func (s *Store) DeleteAll(ctx context.Context, paths iter.Seq[objectstore.Path]) iter.Seq2[objectstore.Path, error] {
 	return func(yield func(objectstore.Path, error) bool) {
 		stopped := false
-		err := s.hooks.do(ctx, Call{Op: objectstore.OpDeleteAll}, func(ctx context.Context) error {
+		err := s.hooks.do(ctx, Call{Op: storeop.DeleteAll}, func(ctx context.Context) error {
 			var failed error
 			for path, err := range objectstore.DeleteAll(ctx, s.inner, paths) {
 				if err != nil {

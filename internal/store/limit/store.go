@@ -5,6 +5,7 @@ import (
 	"iter"
 
 	"github.com/stardustdb/stardust/internal/store/intercept"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -54,10 +55,10 @@ type store struct {
 // of returns the slots of an operation.
 func (s *store) of(op string) slots {
 	switch op {
-	case objectstore.OpHead:
+	case storeop.Head:
 		return s.heads
-	case objectstore.OpGet, objectstore.OpTags, objectstore.OpVersions, objectstore.OpList,
-		objectstore.OpListWithDelimiter, objectstore.OpListParts, objectstore.OpListMultiparts, objectstore.OpGetSetting:
+	case storeop.Get, storeop.Tags, storeop.Versions, storeop.List,
+		storeop.ListWithDelimiter, storeop.ListParts, storeop.ListMultiparts, storeop.GetSetting:
 		return s.reads
 	}
 	return s.writes
@@ -91,7 +92,7 @@ func (s *store) List(ctx context.Context, options *objectstore.ListOptions) iter
 	if options != nil {
 		path = objectstore.Path(options.Prefix)
 	}
-	return bounded(ctx, s, objectstore.OpList, path, s.Inner().List(ctx, options))
+	return bounded(ctx, s, storeop.List, path, s.Inner().List(ctx, options))
 }
 
 // ListParts implements objectstore.MultipartStore.
@@ -100,7 +101,7 @@ func (s *store) ListParts(ctx context.Context, path objectstore.Path, id string)
 	if !ok {
 		return s.Store.ListParts(ctx, path, id)
 	}
-	return bounded(ctx, s, objectstore.OpListParts, path, inner.ListParts(ctx, path, id))
+	return bounded(ctx, s, storeop.ListParts, path, inner.ListParts(ctx, path, id))
 }
 
 // ListMultiparts implements objectstore.MultipartStore.
@@ -109,7 +110,7 @@ func (s *store) ListMultiparts(ctx context.Context, prefix string) iter.Seq2[obj
 	if !ok {
 		return s.Store.ListMultiparts(ctx, prefix)
 	}
-	return bounded(ctx, s, objectstore.OpListMultiparts, objectstore.Path(prefix), inner.ListMultiparts(ctx, prefix))
+	return bounded(ctx, s, storeop.ListMultiparts, objectstore.Path(prefix), inner.ListMultiparts(ctx, prefix))
 }
 
 // DeleteAll implements objectstore.BulkDeleter. The slot is free while the
@@ -119,7 +120,7 @@ func (s *store) DeleteAll(ctx context.Context, paths iter.Seq[objectstore.Path])
 		slot := slot{slots: s.writes}
 		defer slot.release()
 		if err := slot.acquire(ctx); err != nil {
-			yield("", s.fail(objectstore.OpDeleteAll, "", err))
+			yield("", s.fail(storeop.DeleteAll, "", err))
 			return
 		}
 		drawn := func(yield func(objectstore.Path) bool) {
@@ -141,7 +142,7 @@ func (s *store) DeleteAll(ctx context.Context, paths iter.Seq[objectstore.Path])
 				return
 			}
 			if err := slot.acquire(ctx); err != nil {
-				yield("", s.fail(objectstore.OpDeleteAll, "", err))
+				yield("", s.fail(storeop.DeleteAll, "", err))
 				return
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/internal/store/logging"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/internal/testing/storetest"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"
@@ -26,10 +27,10 @@ func TestCallsAreLoggedAtTheirLevel(t *testing.T) {
 	broken := errors.New("broken")
 	s := logging.New(storetest.Faulty(memory.New(nil), storetest.FaultyOptions{
 		Script: func(op string, _ objectstore.Path) storetest.Fault {
-			if op == objectstore.OpDelete {
+			if op == storeop.Delete {
 				return storetest.Fault{Before: broken}
 			}
-			return storetest.Fault{Cut: op == objectstore.OpGet, CutAt: 1}
+			return storetest.Fault{Cut: op == storeop.Get, CutAt: 1}
 		},
 	}), logger)
 	line := func() string {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/stardustdb/stardust/internal/store/intercept"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -28,7 +29,7 @@ func New(inner objectstore.Store, prefix objectstore.Path) objectstore.Store {
 // refuseDots keeps a path that leads out of the prefix from the inner store.
 func refuseDots(_ context.Context, call intercept.Call) (end func(error), err error) {
 	switch call.Op {
-	case objectstore.OpList, objectstore.OpListWithDelimiter, objectstore.OpListMultiparts:
+	case storeop.List, storeop.ListWithDelimiter, storeop.ListMultiparts:
 		return func(error) {}, nil // "a/.." is a prefix like any other
 	}
 	if err := errors.Join(objectstore.CheckDots(call.Path), objectstore.CheckDots(call.To)); err != nil {
@@ -124,7 +125,7 @@ func (s *store) DeleteAll(ctx context.Context, paths iter.Seq[objectstore.Path])
 		}
 		yieldRefused := func() bool {
 			for _, path := range refused {
-				err := &objectstore.Error{Op: objectstore.OpDelete, Store: s.String(), Path: string(path), Err: objectstore.CheckDots(path)}
+				err := &objectstore.Error{Op: storeop.Delete, Store: s.String(), Path: string(path), Err: objectstore.CheckDots(path)}
 				if !yield(path, err) {
 					return false
 				}

@@ -6,6 +6,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -16,7 +17,7 @@ func (s *store) DeleteAll(ctx context.Context, paths iter.Seq[objectstore.Path])
 		next, stop := iter.Pull(paths)
 		defer stop()
 		d := &deletion{next: next}
-		a := s.attempts(objectstore.OpDeleteAll, "")
+		a := s.attempts(storeop.DeleteAll, "")
 		for {
 			goOn, failed := d.round(s.Store.DeleteAll(ctx, d.feed), a, yield)
 			if failed == nil || !goOn {

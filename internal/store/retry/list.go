@@ -4,6 +4,7 @@ import (
 	"context"
 	"iter"
 
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -18,7 +19,7 @@ func (s *store) List(ctx context.Context, options *objectstore.ListOptions) iter
 			s.Store.List(ctx, options)(yield)
 			return
 		}
-		repeat(ctx, s.attempts(objectstore.OpList, prefixOf(options)), func() iter.Seq2[objectstore.ObjectMeta, error] {
+		repeat(ctx, s.attempts(storeop.List, prefixOf(options)), func() iter.Seq2[objectstore.ObjectMeta, error] {
 			return s.Store.List(ctx, &rest)
 		}, func(meta objectstore.ObjectMeta) bool {
 			rest.Offset = string(meta.Path)
@@ -31,7 +32,7 @@ func (s *store) List(ctx context.Context, options *objectstore.ListOptions) iter
 func (s *store) ListParts(ctx context.Context, path objectstore.Path, id string) iter.Seq2[objectstore.Part, error] {
 	return func(yield func(objectstore.Part, error) bool) {
 		last := 0
-		repeat(ctx, s.attempts(objectstore.OpListParts, path), func() iter.Seq2[objectstore.Part, error] {
+		repeat(ctx, s.attempts(storeop.ListParts, path), func() iter.Seq2[objectstore.Part, error] {
 			return s.Store.ListParts(ctx, path, id)
 		}, func(part objectstore.Part) bool {
 			if part.Number <= last {
@@ -47,7 +48,7 @@ func (s *store) ListParts(ctx context.Context, path objectstore.Path, id string)
 func (s *store) ListMultiparts(ctx context.Context, prefix string) iter.Seq2[objectstore.MultipartUpload, error] {
 	return func(yield func(objectstore.MultipartUpload, error) bool) {
 		seen := map[string]bool{}
-		repeat(ctx, s.attempts(objectstore.OpListMultiparts, objectstore.Path(prefix)), func() iter.Seq2[objectstore.MultipartUpload, error] {
+		repeat(ctx, s.attempts(storeop.ListMultiparts, objectstore.Path(prefix)), func() iter.Seq2[objectstore.MultipartUpload, error] {
 			return s.Store.ListMultiparts(ctx, prefix)
 		}, func(upload objectstore.MultipartUpload) bool {
 			if seen[upload.ID] {

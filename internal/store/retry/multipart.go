@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -16,7 +17,7 @@ func (s *store) PutMultipart(ctx context.Context, path objectstore.Path, options
 		return objectstore.NewUpload(ctx, s, path, options)
 	}
 	var inner objectstore.Upload
-	err := s.attempts(objectstore.OpCreateMultipart, path).do(ctx, func() (err error) {
+	err := s.attempts(storeop.CreateMultipart, path).do(ctx, func() (err error) {
 		inner, err = s.Store.PutMultipart(ctx, path, options)
 		return err
 	})
@@ -37,14 +38,14 @@ func (u *upload) PutPart(ctx context.Context, number int, body objectstore.Body)
 	if !body.Replayable() {
 		return u.inner.PutPart(ctx, number, body)
 	}
-	a := u.store.attempts(objectstore.OpUploadPart, u.path)
+	a := u.store.attempts(storeop.UploadPart, u.path)
 	return a.do(ctx, func() error {
 		return u.inner.PutPart(a.uploadContext(ctx), number, body)
 	})
 }
 
 func (u *upload) Complete(ctx context.Context) (result *objectstore.PutResult, err error) {
-	a := u.store.attempts(objectstore.OpCompleteMultipart, u.path)
+	a := u.store.attempts(storeop.CompleteMultipart, u.path)
 	err = a.do(ctx, func() (err error) {
 		result, err = u.inner.Complete(ctx)
 		return err
@@ -53,7 +54,7 @@ func (u *upload) Complete(ctx context.Context) (result *objectstore.PutResult, e
 }
 
 func (u *upload) Abort(ctx context.Context) error {
-	a := u.store.attempts(objectstore.OpAbortMultipart, u.path)
+	a := u.store.attempts(storeop.AbortMultipart, u.path)
 	err := a.do(ctx, func() error { return u.inner.Abort(ctx) })
 	if a.repeated() && errors.Is(err, objectstore.ErrUploadNotFound) {
 		return nil
@@ -63,7 +64,7 @@ func (u *upload) Abort(ctx context.Context) error {
 
 // CreateMultipart implements objectstore.MultipartStore.
 func (s *store) CreateMultipart(ctx context.Context, path objectstore.Path, options *objectstore.MultipartOptions) (id string, err error) {
-	err = s.attempts(objectstore.OpCreateMultipart, path).do(ctx, func() (err error) {
+	err = s.attempts(storeop.CreateMultipart, path).do(ctx, func() (err error) {
 		id, err = s.Store.CreateMultipart(ctx, path, options)
 		return err
 	})
@@ -75,7 +76,7 @@ func (s *store) UploadPart(ctx context.Context, path objectstore.Path, id string
 	if !body.Replayable() {
 		return s.Store.UploadPart(ctx, path, id, number, body)
 	}
-	a := s.attempts(objectstore.OpUploadPart, path)
+	a := s.attempts(storeop.UploadPart, path)
 	err = a.do(ctx, func() (err error) {
 		part, err = s.Store.UploadPart(a.uploadContext(ctx), path, id, number, body)
 		return err
@@ -85,7 +86,7 @@ func (s *store) UploadPart(ctx context.Context, path objectstore.Path, id string
 
 // CompleteMultipart implements objectstore.MultipartStore.
 func (s *store) CompleteMultipart(ctx context.Context, path objectstore.Path, id string, parts []objectstore.Part, options *objectstore.CompleteOptions) (*objectstore.PutResult, error) {
-	a := s.attempts(objectstore.OpCompleteMultipart, path)
+	a := s.attempts(storeop.CompleteMultipart, path)
 	var result *objectstore.PutResult
 	err := a.do(ctx, func() (err error) {
 		result, err = s.Store.CompleteMultipart(ctx, path, id, parts, options)
@@ -121,7 +122,7 @@ func joinedETag(parts []objectstore.Part) string {
 
 // AbortMultipart implements objectstore.MultipartStore.
 func (s *store) AbortMultipart(ctx context.Context, path objectstore.Path, id string) error {
-	a := s.attempts(objectstore.OpAbortMultipart, path)
+	a := s.attempts(storeop.AbortMultipart, path)
 	err := a.do(ctx, func() error { return s.Store.AbortMultipart(ctx, path, id) })
 	if a.repeated() && errors.Is(err, objectstore.ErrUploadNotFound) {
 		return nil

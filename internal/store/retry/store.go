@@ -6,6 +6,7 @@ import (
 
 	"github.com/stardustdb/stardust/internal/base/silence"
 	"github.com/stardustdb/stardust/internal/store/intercept"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -29,13 +30,13 @@ type store struct {
 
 // Get implements objectstore.Store.
 func (s *store) Get(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
-	op := objectstore.OpGet
+	op := storeop.Get
 	if options != nil {
 		if _, once := objectstore.ExtensionOf[Once](options.Extensions); once {
 			return s.Store.Get(ctx, path, options)
 		}
 		if options.Head {
-			op = objectstore.OpHead
+			op = storeop.Head
 		}
 	}
 	a := s.attempts(op, path)
@@ -58,7 +59,7 @@ func (s *store) Put(ctx context.Context, path objectstore.Path, body objectstore
 	if !body.Replayable() {
 		return s.Store.Put(ctx, path, body, options)
 	}
-	a := s.attempts(objectstore.OpPut, path)
+	a := s.attempts(storeop.Put, path)
 	var result *objectstore.PutResult
 	err := a.do(ctx, func() (err error) {
 		result, err = s.Store.Put(a.uploadContext(ctx), path, body, options)
@@ -109,7 +110,7 @@ func (s *store) holds(ctx context.Context, path objectstore.Path, body objectsto
 
 // Delete implements objectstore.Store.
 func (s *store) Delete(ctx context.Context, path objectstore.Path) error {
-	a := s.attempts(objectstore.OpDelete, path)
+	a := s.attempts(storeop.Delete, path)
 	err := a.do(ctx, func() error { return s.Store.Delete(ctx, path) })
 	if a.repeated() && errors.Is(err, objectstore.ErrNotFound) {
 		return nil // an earlier attempt, or another's, has deleted it
@@ -119,7 +120,7 @@ func (s *store) Delete(ctx context.Context, path objectstore.Path) error {
 
 // ListWithDelimiter implements objectstore.Store.
 func (s *store) ListWithDelimiter(ctx context.Context, options *objectstore.ListOptions) (result *objectstore.ListResult, err error) {
-	a := s.attempts(objectstore.OpListWithDelimiter, prefixOf(options))
+	a := s.attempts(storeop.ListWithDelimiter, prefixOf(options))
 	err = a.do(ctx, func() (err error) {
 		result, err = s.Store.ListWithDelimiter(ctx, options)
 		return err
@@ -129,21 +130,21 @@ func (s *store) ListWithDelimiter(ctx context.Context, options *objectstore.List
 
 // Copy implements objectstore.Store.
 func (s *store) Copy(ctx context.Context, from, to objectstore.Path, options *objectstore.CopyOptions) error {
-	a := s.attempts(objectstore.OpCopy, from)
+	a := s.attempts(storeop.Copy, from)
 	err := a.do(ctx, func() error { return s.Store.Copy(ctx, from, to, options) })
 	return a.ambiguous(err, objectstore.ErrAlreadyExists)
 }
 
 // Rename implements objectstore.Store.
 func (s *store) Rename(ctx context.Context, from, to objectstore.Path, options *objectstore.CopyOptions) error {
-	a := s.attempts(objectstore.OpRename, from)
+	a := s.attempts(storeop.Rename, from)
 	err := a.do(ctx, func() error { return s.Store.Rename(ctx, from, to, options) })
 	return a.ambiguous(err, objectstore.ErrAlreadyExists, objectstore.ErrNotFound)
 }
 
 // Tags implements objectstore.TagReader.
 func (s *store) Tags(ctx context.Context, path objectstore.Path) (tags map[string]string, err error) {
-	err = s.attempts(objectstore.OpTags, path).do(ctx, func() (err error) {
+	err = s.attempts(storeop.Tags, path).do(ctx, func() (err error) {
 		tags, err = s.Store.Tags(ctx, path)
 		return err
 	})

@@ -18,6 +18,7 @@ import (
 
 	"github.com/stardustdb/stardust/internal/store/intercept"
 	"github.com/stardustdb/stardust/internal/store/retry"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/internal/testing/storetest"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"
@@ -98,7 +99,7 @@ func TestWaitsGrowAndEnd(t *testing.T) {
 			{"jitter", retry.Options{Random: func() float64 { return 0.5 }}, 2, 0, 150 * time.Millisecond, true},
 		} {
 			fault := storetest.Fault{Before: objectstore.Transient(errFlaky, c.after)}
-			s := retry.New(failing(memory.New(nil), objectstore.OpPut, c.fails, fault), &c.options)
+			s := retry.New(failing(memory.New(nil), storeop.Put, c.fails, fault), &c.options)
 			begin := time.Now()
 			_, err := s.Put(t.Context(), "object", objectstore.Bytes([]byte("x")), nil)
 			if c.ok != (err == nil) || !c.ok && !errors.Is(err, errFlaky) {
@@ -116,7 +117,7 @@ func TestOnlyTransientErrorsAreRepeated(t *testing.T) {
 		objectstore.ErrNotFound, objectstore.ErrPermissionDenied, errors.New("unknown"), objectstore.NonRetryable(transient),
 		objectstore.Transient(objectstore.NonRetryable(io.ErrUnexpectedEOF), 0),
 	} {
-		s := retry.New(failing(memory.New(nil), objectstore.OpPut, 1, storetest.Fault{Before: err}), &retry.Options{Sleep: noSleep})
+		s := retry.New(failing(memory.New(nil), storeop.Put, 1, storetest.Fault{Before: err}), &retry.Options{Sleep: noSleep})
 		if _, got := s.Put(t.Context(), "object", objectstore.Bytes(nil), nil); !errors.Is(got, err) {
 			t.Errorf("%v was repeated: %v", err, got)
 		}
@@ -125,7 +126,7 @@ func TestOnlyTransientErrorsAreRepeated(t *testing.T) {
 
 func TestStreamsAreSentOnce(t *testing.T) {
 	inner := memory.New(nil)
-	s := retry.New(failing(inner, objectstore.OpPut, 1, storetest.Fault{Before: transient}), &retry.Options{Sleep: noSleep})
+	s := retry.New(failing(inner, storeop.Put, 1, storetest.Fault{Before: transient}), &retry.Options{Sleep: noSleep})
 	if _, err := s.Put(t.Context(), "object", objectstore.Stream(strings.NewReader("x"), 1), nil); !errors.Is(err, errFlaky) {
 		t.Fatal(err)
 	}
@@ -135,7 +136,7 @@ func TestWaitEndsWithTheContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
-		s := retry.New(failing(memory.New(nil), objectstore.OpPut, 99, storetest.Fault{Before: transient}), &retry.Options{
+		s := retry.New(failing(memory.New(nil), storeop.Put, 99, storetest.Fault{Before: transient}), &retry.Options{
 			Backoff: objectstore.Backoff{Init: time.Hour, Max: time.Hour}, MaxRetries: -1, Timeout: -1,
 		})
 		_, err := s.Put(ctx, "object", objectstore.Bytes(nil), nil)
@@ -151,7 +152,7 @@ func TestLostAnswersAreMadeGood(t *testing.T) {
 	create := &objectstore.PutOptions{Mode: objectstore.Create}
 
 	inner := memory.New(nil)
-	s := retry.New(failing(inner, objectstore.OpPut, 1, lost), &options)
+	s := retry.New(failing(inner, storeop.Put, 1, lost), &options)
 	_, err := s.Put(t.Context(), "object", objectstore.Bytes([]byte("mine")), create)
 	if !errors.Is(err, retry.ErrAmbiguous) || !errors.Is(err, objectstore.ErrAlreadyExists) {
 		t.Errorf("create: %v, want both that it exists and that it may be ours", err)
@@ -159,17 +160,17 @@ func TestLostAnswersAreMadeGood(t *testing.T) {
 
 	unique := options
 	unique.UniqueBodies = true
-	s = retry.New(failing(memory.New(nil), objectstore.OpPut, 1, lost), &unique)
+	s = retry.New(failing(memory.New(nil), storeop.Put, 1, lost), &unique)
 	if result, err := s.Put(t.Context(), "object", objectstore.Bytes([]byte("mine")), create); err != nil || result.ETag == "" {
 		t.Errorf("create of unique bytes: %v", err)
 	}
-	s = retry.New(failing(inner, objectstore.OpPut, 1, storetest.Fault{Before: transient}), &unique)
+	s = retry.New(failing(inner, storeop.Put, 1, storetest.Fault{Before: transient}), &unique)
 	_, err = s.Put(t.Context(), "object", objectstore.Bytes([]byte("else")), create)
 	if !errors.Is(err, objectstore.ErrAlreadyExists) {
 		t.Errorf("create over another's object: %v", err)
 	}
 
-	s = retry.New(failing(inner, objectstore.OpDelete, 1, lost), &options)
+	s = retry.New(failing(inner, storeop.Delete, 1, lost), &options)
 	if err := s.Delete(t.Context(), "object"); err != nil {
 		t.Errorf("delete: %v", err)
 	}
@@ -177,7 +178,7 @@ func TestLostAnswersAreMadeGood(t *testing.T) {
 		t.Errorf("delete of what is missing: %v", err)
 	}
 
-	s = retry.New(failing(inner, objectstore.OpCompleteMultipart, 1, lost), &options)
+	s = retry.New(failing(inner, storeop.CompleteMultipart, 1, lost), &options)
 	upload, err := s.PutMultipart(t.Context(), "big", nil)
 	if err != nil {
 		t.Fatal(err)
@@ -193,7 +194,7 @@ func TestLostAnswersAreMadeGood(t *testing.T) {
 		t.Errorf("complete says ETag %q, head %q, %v", result.ETag, head.ETag, err)
 	}
 
-	s = retry.New(failing(inner, objectstore.OpAbortMultipart, 1, lost), &options)
+	s = retry.New(failing(inner, storeop.AbortMultipart, 1, lost), &options)
 	if upload, err = s.PutMultipart(t.Context(), "big", nil); err != nil {
 		t.Fatal(err)
 	}
@@ -212,7 +213,7 @@ func TestBodyGoesOnWhereItBroke(t *testing.T) {
 	}
 	put(data)
 	for _, fault := range []storetest.Fault{{Cut: true, CutAt: 0}, {Cut: true, CutAt: 70_000}, {Short: true, CutAt: 70_001}, {Cut: true, CutAt: 199_994}} {
-		s := retry.New(failing(inner, objectstore.OpGet, 3, fault), &retry.Options{Sleep: noSleep})
+		s := retry.New(failing(inner, storeop.Get, 3, fault), &retry.Options{Sleep: noSleep})
 		result, err := s.Get(t.Context(), "object", &objectstore.GetOptions{Range: objectstore.Bounded(5, 199_999)})
 		if err != nil {
 			t.Fatal(err)
@@ -274,7 +275,7 @@ func TestBodyOfAReplacedObjectIsNotMixed(t *testing.T) {
 		if _, err := inner.Put(t.Context(), "object", objectstore.Bytes([]byte("0123456789")), nil); err != nil {
 			t.Fatal(err)
 		}
-		s := retry.New(failing(inner, objectstore.OpGet, 1, storetest.Fault{Cut: true, CutAt: 4}), &retry.Options{Sleep: noSleep})
+		s := retry.New(failing(inner, storeop.Get, 1, storetest.Fault{Cut: true, CutAt: 4}), &retry.Options{Sleep: noSleep})
 		result, err := s.Get(t.Context(), "object", nil)
 		if err != nil {
 			t.Fatal(err)

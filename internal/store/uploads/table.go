@@ -16,6 +16,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -121,7 +122,7 @@ func (t *Table) evictIdleIfFull(ctx context.Context, path objectstore.Path) erro
 		return nil
 	}
 	if t.options.Now().Sub(oldest.lastTouched()) < t.options.TTL {
-		return t.fail(objectstore.OpCreateMultipart, path, fmt.Errorf("%w: %d", ErrTooMany, t.options.Limit))
+		return t.fail(storeop.CreateMultipart, path, fmt.Errorf("%w: %d", ErrTooMany, t.options.Limit))
 	}
 	return t.AbortMultipart(ctx, oldest.path, oldest.id)
 }
@@ -156,7 +157,7 @@ func (t *Table) find(path objectstore.Path, id string) (u *namedUpload, unlock f
 func (t *Table) UploadPart(ctx context.Context, path objectstore.Path, id string, number int, body objectstore.Body) (objectstore.Part, error) {
 	u, unlock, err := t.find(path, id)
 	if err != nil {
-		return objectstore.Part{}, t.fail(objectstore.OpUploadPart, path, err)
+		return objectstore.Part{}, t.fail(storeop.UploadPart, path, err)
 	}
 	defer unlock()
 	sum := &summingReader{r: body.Open(), hash: md5.New()}
@@ -190,7 +191,7 @@ func (s *summingReader) Read(p []byte) (int, error) {
 // and a list that leaves a part out, are refused.
 func (t *Table) CompleteMultipart(ctx context.Context, path objectstore.Path, id string, parts []objectstore.Part, options *objectstore.CompleteOptions) (*objectstore.PutResult, error) {
 	if options != nil && options.Mode != objectstore.Overwrite {
-		return nil, t.fail(objectstore.OpCompleteMultipart, path, fmt.Errorf("%w: a condition on completing an upload", objectstore.ErrUnsupported))
+		return nil, t.fail(storeop.CompleteMultipart, path, fmt.Errorf("%w: a condition on completing an upload", objectstore.ErrUnsupported))
 	}
 	u, err := t.end(path, id, func(u *namedUpload) error {
 		if len(parts) != len(u.parts) {
@@ -204,7 +205,7 @@ func (t *Table) CompleteMultipart(ctx context.Context, path objectstore.Path, id
 		return nil
 	})
 	if err != nil {
-		return nil, t.fail(objectstore.OpCompleteMultipart, path, err)
+		return nil, t.fail(storeop.CompleteMultipart, path, err)
 	}
 	defer u.busy.Unlock()
 	result, err := u.upload.Complete(ctx)
@@ -220,7 +221,7 @@ func (t *Table) CompleteMultipart(ctx context.Context, path objectstore.Path, id
 func (t *Table) AbortMultipart(ctx context.Context, path objectstore.Path, id string) error {
 	u, err := t.end(path, id, func(*namedUpload) error { return nil })
 	if err != nil {
-		return t.fail(objectstore.OpAbortMultipart, path, err)
+		return t.fail(storeop.AbortMultipart, path, err)
 	}
 	defer u.busy.Unlock()
 	t.forget(u)
@@ -262,7 +263,7 @@ func (t *Table) ListParts(_ context.Context, path objectstore.Path, id string) i
 	return func(yield func(objectstore.Part, error) bool) {
 		u, unlock, err := t.find(path, id)
 		if err != nil {
-			yield(objectstore.Part{}, t.fail(objectstore.OpListParts, path, err))
+			yield(objectstore.Part{}, t.fail(storeop.ListParts, path, err))
 			return
 		}
 		u.mu.Lock()

@@ -6,14 +6,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/store/storeurl"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/objectstore/registry"
 )
 
 // Run fetches, writes, reads and scans through a mirror of the empty store at url.
-func Run(t *testing.T, opener storeurl.Opener, url string) {
+func Run(t *testing.T, opener registry.Opener, url string) {
 	check := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -27,10 +27,10 @@ func Run(t *testing.T, opener storeurl.Opener, url string) {
 			t.Errorf("%s in %s differs: %d bytes, %v", path, store, len(got), err)
 		}
 	}
-	var registry storeurl.Registry
+	var stores registry.Registry
 	scheme, _, _ := strings.Cut(url, ":")
-	registry.Register(scheme, opener)
-	upstream, closer, err := registry.Open(ctx, url, nil)
+	stores.Register(scheme, opener)
+	upstream, closer, err := stores.Open(ctx, url, nil)
 	check(err)
 	defer func() { check(closer.Close()) }()
 	m, err := mirror.Open(ctx, t.TempDir(), upstream, &mirror.KeepAll{WithoutWarming: true}, &mirror.Options{WithoutRemoteScan: true})

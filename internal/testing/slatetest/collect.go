@@ -8,8 +8,8 @@ import (
 
 	"github.com/oklog/ulid/v2"
 
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/objectstore"
-	"github.com/stardustdb/stardust/slatedb"
 )
 
 // Collect is one turn of the garbage collector: it drops expired checkpoints
@@ -21,7 +21,7 @@ func (p *Process) Collect(ctx context.Context) error {
 	}
 	active := p.manifest.ActiveCheckpoints(time.Now())
 	if len(active) < len(p.manifest.Checkpoints) {
-		err := p.update(ctx, func(m *slatedb.Manifest) { m.Checkpoints = m.ActiveCheckpoints(time.Now()) })
+		err := p.update(ctx, func(m *slateformat.Manifest) { m.Checkpoints = m.ActiveCheckpoints(time.Now()) })
 		if err != nil {
 			return err
 		}
@@ -31,8 +31,8 @@ func (p *Process) Collect(ctx context.Context) error {
 		return err
 	}
 	return errors.Join(
-		p.sweep(ctx, slatedb.ListManifests(ctx, p.store, p.options.Root), func(id uint64) bool { return manifests[id] || id >= p.manifest.ID }),
-		p.sweep(ctx, slatedb.ListCompactions(ctx, p.store, p.options.Root), func(id uint64) bool { return id >= p.compactions.ID }),
+		p.sweep(ctx, slateformat.ListManifests(ctx, p.store, p.options.Root), func(id uint64) bool { return manifests[id] || id >= p.manifest.ID }),
+		p.sweep(ctx, slateformat.ListCompactions(ctx, p.store, p.options.Root), func(id uint64) bool { return id >= p.compactions.ID }),
 		p.sweepSSTs(ctx, ssts))
 }
 
@@ -51,7 +51,7 @@ func (p *Process) needed(ctx context.Context) (map[uint64]bool, map[ulid.ULID]bo
 			continue
 		}
 		manifests[c.ManifestID] = true
-		m, err := slatedb.ReadManifest(ctx, p.store, p.options.Root, c.ManifestID)
+		m, err := slateformat.ReadManifest(ctx, p.store, p.options.Root, c.ManifestID)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -66,7 +66,7 @@ func (p *Process) old(meta objectstore.ObjectMeta) bool {
 	return time.Since(meta.LastModified) >= p.options.MinAge
 }
 
-func (p *Process) sweep(ctx context.Context, list iter.Seq2[slatedb.Stored, error], needed func(id uint64) bool) error {
+func (p *Process) sweep(ctx context.Context, list iter.Seq2[slateformat.Stored, error], needed func(id uint64) bool) error {
 	for stored, err := range list {
 		if err != nil {
 			return err
@@ -81,12 +81,12 @@ func (p *Process) sweep(ctx context.Context, list iter.Seq2[slatedb.Stored, erro
 }
 
 func (p *Process) sweepSSTs(ctx context.Context, needed map[ulid.ULID]bool) error {
-	prefix := slatedb.SSTPath(p.options.Root, ulid.ULID{}).Parent() + "/"
+	prefix := slateformat.SSTPath(p.options.Root, ulid.ULID{}).Parent() + "/"
 	for meta, err := range p.store.List(ctx, &objectstore.ListOptions{Prefix: prefix}) {
 		if err != nil {
 			return err
 		}
-		name, ok := slatedb.ParseName(meta.Path)
+		name, ok := slateformat.ParseName(meta.Path)
 		if ok && !needed[name.SST] && p.old(meta) {
 			if err := p.delete(ctx, meta.Path); err != nil {
 				return err

@@ -8,6 +8,7 @@ import (
 
 	"github.com/oklog/ulid/v2"
 
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/slatedb"
 )
@@ -17,12 +18,12 @@ const compactionsVersion = 2
 
 // PollCompactions reads the latest compactions object.
 func (p *Process) PollCompactions(ctx context.Context) error {
-	cs, err := slatedb.LatestCompactions(ctx, p.store, p.options.Root)
+	cs, err := slateformat.LatestCompactions(ctx, p.store, p.options.Root)
 	if err != nil {
 		return err
 	}
 	if cs == nil {
-		cs = &slatedb.Compactions{FormatVersion: compactionsVersion}
+		cs = &slateformat.Compactions{FormatVersion: compactionsVersion}
 	}
 	if p.compactions == nil || cs.ID > p.compactions.ID {
 		p.compactions = cs
@@ -33,14 +34,14 @@ func (p *Process) PollCompactions(ctx context.Context) error {
 // updateCompactions writes the next compactions object. Change returns false
 // when there is nothing to write. When another process was faster it starts over
 // from that one's.
-func (p *Process) updateCompactions(ctx context.Context, change func(cs *slatedb.Compactions) bool) (bool, error) {
+func (p *Process) updateCompactions(ctx context.Context, change func(cs *slateformat.Compactions) bool) (bool, error) {
 	for {
 		next := cloneCompactions(p.compactions)
 		next.ID++
 		if !change(next) {
 			return false, nil
 		}
-		path := slatedb.CompactionsPath(p.options.Root, next.ID)
+		path := slateformat.CompactionsPath(p.options.Root, next.ID)
 		err := p.create(ctx, path, EncodeCompactions(next), objectstore.Extensions{})
 		if err == nil {
 			p.compactions = next
@@ -55,7 +56,7 @@ func (p *Process) updateCompactions(ctx context.Context, change func(cs *slatedb
 	}
 }
 
-func cloneCompactions(cs *slatedb.Compactions) *slatedb.Compactions {
+func cloneCompactions(cs *slateformat.Compactions) *slateformat.Compactions {
 	c := *cs
 	c.Recent = slices.Clone(cs.Recent)
 	for i := range c.Recent {
@@ -64,7 +65,7 @@ func cloneCompactions(cs *slatedb.Compactions) *slatedb.Compactions {
 	return &c
 }
 
-func jobByID(cs *slatedb.Compactions, id ulid.ULID) *slatedb.Compaction {
+func jobByID(cs *slateformat.Compactions, id ulid.ULID) *slateformat.Compaction {
 	for i := range cs.Recent {
 		if cs.Recent[i].ID == id {
 			return &cs.Recent[i]
@@ -81,11 +82,11 @@ func (p *Process) Coordinate(ctx context.Context) error {
 		return err
 	}
 	for i := range p.compactions.Recent {
-		if c := p.compactions.Recent[i]; c.Status == slatedb.StatusCompacted {
+		if c := p.compactions.Recent[i]; c.Status == slateformat.StatusCompacted {
 			return p.commit(ctx, c)
 		}
 	}
-	_, err := p.updateCompactions(ctx, func(cs *slatedb.Compactions) bool {
+	_, err := p.updateCompactions(ctx, func(cs *slateformat.Compactions) bool {
 		changed := p.reclaim(cs)
 		return p.schedule(cs) || changed
 	})
@@ -93,15 +94,15 @@ func (p *Process) Coordinate(ctx context.Context) error {
 }
 
 // reclaim takes jobs from workers that have not been heard of.
-func (p *Process) reclaim(cs *slatedb.Compactions) (changed bool) {
+func (p *Process) reclaim(cs *slateformat.Compactions) (changed bool) {
 	for i := range cs.Recent {
 		c := &cs.Recent[i]
-		if c.Status != slatedb.StatusRunning || time.Since(c.Worker.LastHeartbeat) < p.options.HeartbeatTimeout {
+		if c.Status != slateformat.StatusRunning || time.Since(c.Worker.LastHeartbeat) < p.options.HeartbeatTimeout {
 			continue
 		}
-		c.Status, c.Worker, changed = slatedb.StatusScheduled, slatedb.Worker{}, true
+		c.Status, c.Worker, changed = slateformat.StatusScheduled, slateformat.Worker{}, true
 		if p.random.IntN(4) == 0 {
-			c.Status = slatedb.StatusFailed // its outputs are garbage now
+			c.Status = slateformat.StatusFailed // its outputs are garbage now
 		}
 	}
 	return changed
@@ -109,14 +110,14 @@ func (p *Process) reclaim(cs *slatedb.Compactions) (changed bool) {
 
 // schedule adds a job for a tree that has none. The job takes all of L0 and
 // sometimes a sorted run.
-func (p *Process) schedule(cs *slatedb.Compactions) bool {
+func (p *Process) schedule(cs *slateformat.Compactions) bool {
 	for segment, tree := range p.manifest.Trees() {
 		if len(tree.L0) < 2 || p.hasJob(cs, segment) {
 			continue
 		}
-		c := slatedb.Compaction{
-			ID: p.newID(), Status: slatedb.StatusScheduled,
-			Spec: slatedb.CompactionSpec{Kind: slatedb.SpecTiered, Segment: segment, Destination: uint32(p.manifest.ID)},
+		c := slateformat.Compaction{
+			ID: p.newID(), Status: slateformat.StatusScheduled,
+			Spec: slateformat.CompactionSpec{Kind: slateformat.SpecTiered, Segment: segment, Destination: uint32(p.manifest.ID)},
 		}
 		for _, view := range tree.L0 {
 			c.Spec.L0ViewIDs = append(c.Spec.L0ViewIDs, view.ID)
@@ -126,8 +127,8 @@ func (p *Process) schedule(cs *slatedb.Compactions) bool {
 			c.Spec.Destination = tree.SortedRuns[0].ID
 		}
 		for range 1 + p.random.IntN(3) {
-			unbounded := slatedb.Bound{Kind: slatedb.Unbounded}
-			c.Subcompactions = append(c.Subcompactions, slatedb.Subcompaction{Range: slatedb.KeyRange{Start: unbounded, End: unbounded}})
+			unbounded := slateformat.Bound{Kind: slateformat.Unbounded}
+			c.Subcompactions = append(c.Subcompactions, slateformat.Subcompaction{Range: slateformat.KeyRange{Start: unbounded, End: unbounded}})
 		}
 		cs.Recent = append(cs.Recent, c)
 		return true
@@ -135,8 +136,8 @@ func (p *Process) schedule(cs *slatedb.Compactions) bool {
 	return false
 }
 
-func (p *Process) hasJob(cs *slatedb.Compactions, segment []byte) bool {
-	return slices.ContainsFunc(cs.Recent, func(c slatedb.Compaction) bool {
+func (p *Process) hasJob(cs *slateformat.Compactions, segment []byte) bool {
+	return slices.ContainsFunc(cs.Recent, func(c slateformat.Compaction) bool {
 		return c.Active() && string(c.Spec.Segment) == string(segment)
 	})
 }
@@ -144,16 +145,16 @@ func (p *Process) hasJob(cs *slatedb.Compactions, segment []byte) bool {
 // commit puts the outputs of a finished job in the place of its inputs. As
 // SlateDB does, it first leaves a checkpoint for those who still read the
 // inputs.
-func (p *Process) commit(ctx context.Context, c slatedb.Compaction) error {
+func (p *Process) commit(ctx context.Context, c slateformat.Compaction) error {
 	if err := p.Checkpoint(ctx, p.options.CheckpointLifetime); err != nil {
 		return err
 	}
 	segment := string(c.Spec.Segment)
-	err := p.update(ctx, func(m *slatedb.Manifest) {
+	err := p.update(ctx, func(m *slateformat.Manifest) {
 		tree := treeOf(m, segment)
-		tree.L0 = slices.DeleteFunc(tree.L0, func(v slatedb.SSTView) bool { return slices.Contains(c.Spec.L0ViewIDs, v.ID) })
-		tree.SortedRuns = slices.DeleteFunc(tree.SortedRuns, func(r slatedb.SortedRun) bool { return slices.Contains(c.Spec.SortedRuns, r.ID) })
-		run := slatedb.SortedRun{ID: c.Spec.Destination}
+		tree.L0 = slices.DeleteFunc(tree.L0, func(v slateformat.SSTView) bool { return slices.Contains(c.Spec.L0ViewIDs, v.ID) })
+		tree.SortedRuns = slices.DeleteFunc(tree.SortedRuns, func(r slateformat.SortedRun) bool { return slices.Contains(c.Spec.SortedRuns, r.ID) })
+		run := slateformat.SortedRun{ID: c.Spec.Destination}
 		for i := range c.Outputs {
 			run.SSTs = append(run.SSTs, p.view(&c.Outputs[i]))
 		}
@@ -162,10 +163,10 @@ func (p *Process) commit(ctx context.Context, c slatedb.Compaction) error {
 	if err != nil {
 		return err
 	}
-	_, err = p.updateCompactions(ctx, func(cs *slatedb.Compactions) bool {
-		cs.Recent = slices.DeleteFunc(cs.Recent, func(old slatedb.Compaction) bool { return !old.Active() })
+	_, err = p.updateCompactions(ctx, func(cs *slateformat.Compactions) bool {
+		cs.Recent = slices.DeleteFunc(cs.Recent, func(old slateformat.Compaction) bool { return !old.Active() })
 		if job := jobByID(cs, c.ID); job != nil {
-			job.Status = slatedb.StatusCompleted
+			job.Status = slateformat.StatusCompleted
 			return true
 		}
 		return false
@@ -201,15 +202,15 @@ func (p *Process) Work(ctx context.Context, dies int) error {
 			if err != nil {
 				return err
 			}
-			if mine, err := p.report(ctx, id, func(c *slatedb.Compaction) {
+			if mine, err := p.report(ctx, id, func(c *slateformat.Compaction) {
 				c.Subcompactions[i].Outputs = append(slices.Clip(c.Subcompactions[i].Outputs), *sst)
 			}); err != nil || !mine {
 				return err
 			}
 		}
 	}
-	_, err = p.report(ctx, id, func(c *slatedb.Compaction) {
-		c.Status, c.Outputs = slatedb.StatusCompacted, nil
+	_, err = p.report(ctx, id, func(c *slateformat.Compaction) {
+		c.Status, c.Outputs = slateformat.StatusCompacted, nil
 		for i := range c.Subcompactions {
 			c.Outputs = append(c.Outputs, c.Subcompactions[i].Outputs...)
 		}
@@ -220,11 +221,11 @@ func (p *Process) Work(ctx context.Context, dies int) error {
 // claim takes a scheduled job; the zero ULID means that there is none.
 func (p *Process) claim(ctx context.Context) (ulid.ULID, error) {
 	var id ulid.ULID
-	_, err := p.updateCompactions(ctx, func(cs *slatedb.Compactions) bool {
+	_, err := p.updateCompactions(ctx, func(cs *slateformat.Compactions) bool {
 		id = ulid.ULID{}
 		for i := range cs.Recent {
-			if c := &cs.Recent[i]; c.Status == slatedb.StatusScheduled {
-				id, c.Status, c.Worker = c.ID, slatedb.StatusRunning, slatedb.Worker{ID: p.name, LastHeartbeat: time.Now()}
+			if c := &cs.Recent[i]; c.Status == slateformat.StatusScheduled {
+				id, c.Status, c.Worker = c.ID, slateformat.StatusRunning, slateformat.Worker{ID: p.name, LastHeartbeat: time.Now()}
 				return true
 			}
 		}
@@ -235,10 +236,10 @@ func (p *Process) claim(ctx context.Context) (ulid.ULID, error) {
 
 // report changes a job that the process has claimed. It returns false when the
 // job was taken from it.
-func (p *Process) report(ctx context.Context, id ulid.ULID, change func(c *slatedb.Compaction)) (bool, error) {
-	return p.updateCompactions(ctx, func(cs *slatedb.Compactions) bool {
+func (p *Process) report(ctx context.Context, id ulid.ULID, change func(c *slateformat.Compaction)) (bool, error) {
+	return p.updateCompactions(ctx, func(cs *slateformat.Compactions) bool {
 		c := jobByID(cs, id)
-		if c == nil || c.Status != slatedb.StatusRunning || c.Worker.ID != p.name {
+		if c == nil || c.Status != slateformat.StatusRunning || c.Worker.ID != p.name {
 			return false
 		}
 		c.Worker.LastHeartbeat = time.Now()
@@ -249,7 +250,7 @@ func (p *Process) report(ctx context.Context, id ulid.ULID, change func(c *slate
 
 // readForJob reads the last output of each range, where an earlier worker has
 // left off, and then the inputs.
-func (p *Process) readForJob(ctx context.Context, job *slatedb.Compaction) error {
+func (p *Process) readForJob(ctx context.Context, job *slateformat.Compaction) error {
 	segment := string(job.Spec.Segment)
 	for outputs := range job.Ranges() {
 		if err := p.readSST(ctx, slatedb.CompactorStore, segment, outputs[len(outputs)-1].ID); err != nil {

@@ -5,13 +5,13 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/internal/slatedb/fb"
-	"github.com/stardustdb/stardust/slatedb"
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 )
 
 // EncodeCompactions returns the bytes of a .compactions object that decodes to
 // cs, in its format version. It panics when there is no such version, or a spec
 // is of a kind that SlateDB does not have.
-func EncodeCompactions(cs *slatedb.Compactions) []byte {
+func EncodeCompactions(cs *slateformat.Compactions) []byte {
 	if cs.FormatVersion != 1 && cs.FormatVersion != 2 {
 		panic(fmt.Sprintf("slatetest: there is no compactions version %d", cs.FormatVersion))
 	}
@@ -23,7 +23,7 @@ func EncodeCompactions(cs *slatedb.Compactions) []byte {
 	return e.finish(cs.FormatVersion, fb.CompactionsV1End(e.b))
 }
 
-func (e *encoder) compaction(c *slatedb.Compaction) offset {
+func (e *encoder) compaction(c *slateformat.Compaction) offset {
 	id, spec := e.ulid(&c.ID), e.spec(&c.Spec)
 	outputs := e.outputs(c.Outputs)
 	var ctx, worker offset
@@ -34,7 +34,7 @@ func (e *encoder) compaction(c *slatedb.Compaction) offset {
 		fb.TieredCompactionContextAddRetentionMinSeq(e.b, c.RetentionMinSeq)
 		ctx = fb.TieredCompactionContextEnd(e.b)
 	}
-	if c.Worker != (slatedb.Worker{}) {
+	if c.Worker != (slateformat.Worker{}) {
 		name := e.text(c.Worker.ID)
 		fb.WorkerSpecStart(e.b)
 		fb.WorkerSpecAddWorkerId(e.b, name)
@@ -55,11 +55,11 @@ func (e *encoder) compaction(c *slatedb.Compaction) offset {
 	return fb.CompactionEnd(e.b)
 }
 
-func (e *encoder) outputs(ssts []slatedb.SST) offset {
-	return vectorOf(e, ssts, func(sst *slatedb.SST) offset { return e.sst(sst, nil) })
+func (e *encoder) outputs(ssts []slateformat.SST) offset {
+	return vectorOf(e, ssts, func(sst *slateformat.SST) offset { return e.sst(sst, nil) })
 }
 
-func (e *encoder) subcompaction(s *slatedb.Subcompaction) offset {
+func (e *encoder) subcompaction(s *slateformat.Subcompaction) offset {
 	keys, outputs := e.keyRange(&s.Range), e.outputs(s.Outputs)
 	fb.SubcompactionStart(e.b)
 	fb.SubcompactionAddRange(e.b, keys)
@@ -67,10 +67,10 @@ func (e *encoder) subcompaction(s *slatedb.Subcompaction) offset {
 	return fb.SubcompactionEnd(e.b)
 }
 
-func (e *encoder) spec(s *slatedb.CompactionSpec) offset {
+func (e *encoder) spec(s *slateformat.CompactionSpec) offset {
 	l0, runs := vectorOf(e, s.L0ViewIDs, e.ulid), e.numbers(s.SortedRuns)
 	switch s.Kind {
-	case slatedb.SpecTiered:
+	case slateformat.SpecTiered:
 		ssts, segment := vectorOf(e, s.SSTs, e.ulid), e.bytes(s.Segment)
 		fb.TieredCompactionSpecStart(e.b)
 		fb.TieredCompactionSpecAddSsts(e.b, ssts)
@@ -79,7 +79,7 @@ func (e *encoder) spec(s *slatedb.CompactionSpec) offset {
 		fb.TieredCompactionSpecAddSegment(e.b, segment)
 		fb.TieredCompactionSpecAddDestination(e.b, s.Destination)
 		return fb.TieredCompactionSpecEnd(e.b)
-	case slatedb.SpecDrainSegment:
+	case slateformat.SpecDrainSegment:
 		segment := e.b.CreateByteVector(s.Segment)
 		fb.DrainSegmentSpecStart(e.b)
 		fb.DrainSegmentSpecAddSegment(e.b, segment)

@@ -9,7 +9,7 @@ import (
 	"github.com/oklog/ulid/v2"
 
 	"github.com/stardustdb/stardust/internal/slatedb/fb"
-	"github.com/stardustdb/stardust/slatedb"
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 )
 
 // encoder builds one object. A FlatBuffer is built from the leaves up: what a
@@ -95,7 +95,7 @@ func (e *encoder) optionalUUID(id [16]byte) offset {
 	return e.uuid(id)
 }
 
-func (e *encoder) bound(bound slatedb.Bound) offset {
+func (e *encoder) bound(bound slateformat.Bound) offset {
 	key := e.bytes(bound.Key)
 	fb.BytesBoundStart(e.b)
 	fb.BytesBoundAddKey(e.b, key)
@@ -104,7 +104,7 @@ func (e *encoder) bound(bound slatedb.Bound) offset {
 }
 
 // keyRange encodes none for nil.
-func (e *encoder) keyRange(r *slatedb.KeyRange) offset {
+func (e *encoder) keyRange(r *slateformat.KeyRange) offset {
 	if r == nil {
 		return 0
 	}
@@ -115,7 +115,7 @@ func (e *encoder) keyRange(r *slatedb.KeyRange) offset {
 	return fb.BytesRangeEnd(e.b)
 }
 
-func (e *encoder) info(info *slatedb.SSTInfo) offset {
+func (e *encoder) info(info *slateformat.SSTInfo) offset {
 	first, last := e.bytes(info.FirstEntry), e.bytes(info.LastEntry)
 	fb.SsTableInfoStart(e.b)
 	fb.SsTableInfoAddFirstEntry(e.b, first)
@@ -130,7 +130,7 @@ func (e *encoder) info(info *slatedb.SSTInfo) offset {
 }
 
 // sst encodes an SST with the range visible of it, as version 1 has it.
-func (e *encoder) sst(sst *slatedb.SST, visible *slatedb.KeyRange) offset {
+func (e *encoder) sst(sst *slateformat.SST, visible *slateformat.KeyRange) offset {
 	id, info, keys := e.ulid(&sst.ID), e.info(&sst.Info), e.keyRange(visible)
 	fb.CompactedSsTableStart(e.b)
 	fb.CompactedSsTableAddId(e.b, id)
@@ -141,7 +141,7 @@ func (e *encoder) sst(sst *slatedb.SST, visible *slatedb.KeyRange) offset {
 }
 
 // sstV2 encodes an SST by itself, as version 2 has it.
-func (e *encoder) sstV2(sst **slatedb.SST) offset {
+func (e *encoder) sstV2(sst **slateformat.SST) offset {
 	id, info := e.ulid(&(*sst).ID), e.info(&(*sst).Info)
 	fb.CompactedSsTableV2Start(e.b)
 	fb.CompactedSsTableV2AddId(e.b, id)
@@ -150,9 +150,9 @@ func (e *encoder) sstV2(sst **slatedb.SST) offset {
 	return fb.CompactedSsTableV2End(e.b)
 }
 
-func (e *encoder) viewV1(view *slatedb.SSTView) offset { return e.sst(view.SST, view.Visible) }
+func (e *encoder) viewV1(view *slateformat.SSTView) offset { return e.sst(view.SST, view.Visible) }
 
-func (e *encoder) viewV2(view *slatedb.SSTView) offset {
+func (e *encoder) viewV2(view *slateformat.SSTView) offset {
 	id, sst, keys := e.ulid(&view.ID), e.ulid(&view.SST.ID), e.keyRange(view.Visible)
 	fb.CompactedSsTableViewStart(e.b)
 	fb.CompactedSsTableViewAddId(e.b, id)

@@ -6,7 +6,7 @@ import (
 	"github.com/oklog/ulid/v2"
 
 	"github.com/stardustdb/stardust/internal/slatedb/fb"
-	"github.com/stardustdb/stardust/slatedb"
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 )
 
 // EncodeManifest returns the bytes of a .manifest object that decodes to m, in
@@ -14,7 +14,7 @@ import (
 // panics when m cannot be written in its version: version 1 has neither
 // segments nor views with IDs of their own, and there are only versions 1 and
 // 2.
-func EncodeManifest(m *slatedb.Manifest) []byte {
+func EncodeManifest(m *slateformat.Manifest) []byte {
 	e := newEncoder()
 	switch m.FormatVersion {
 	case 1:
@@ -26,14 +26,14 @@ func EncodeManifest(m *slatedb.Manifest) []byte {
 	}
 }
 
-func (e *encoder) manifestV1(m *slatedb.Manifest) offset {
+func (e *encoder) manifestV1(m *slateformat.Manifest) offset {
 	if len(m.Segments) > 0 || m.SegmentExtractor != "" {
 		panic("slatetest: a manifest of version 1 has no segments")
 	}
 	external := vectorOf(e, m.ExternalDBs, e.externalDB)
 	lastCompacted := e.optionalULID(m.Root.LastCompactedL0)
 	l0 := vectorOf(e, m.Root.L0, e.viewV1)
-	runs := vectorOf(e, m.Root.SortedRuns, func(r *slatedb.SortedRun) offset {
+	runs := vectorOf(e, m.Root.SortedRuns, func(r *slateformat.SortedRun) offset {
 		ssts := vectorOf(e, r.SSTs, e.viewV1)
 		fb.SortedRunStart(e.b)
 		fb.SortedRunAddId(e.b, r.ID)
@@ -61,7 +61,7 @@ func (e *encoder) manifestV1(m *slatedb.Manifest) offset {
 	return fb.ManifestV1End(e.b)
 }
 
-func (e *encoder) manifestV2(m *slatedb.Manifest) offset {
+func (e *encoder) manifestV2(m *slateformat.Manifest) offset {
 	external := vectorOf(e, m.ExternalDBs, e.externalDB)
 	ssts := vectorOf(e, distinctSSTs(m), e.sstV2)
 	lastCompacted := e.optionalULID(m.Root.LastCompactedL0)
@@ -93,8 +93,8 @@ func (e *encoder) manifestV2(m *slatedb.Manifest) offset {
 }
 
 // distinctSSTs returns every SST that the manifest shows, once.
-func distinctSSTs(m *slatedb.Manifest) []*slatedb.SST {
-	var ssts []*slatedb.SST
+func distinctSSTs(m *slateformat.Manifest) []*slateformat.SST {
+	var ssts []*slateformat.SST
 	seen := map[ulid.ULID]bool{}
 	for view := range m.AllSSTViews() {
 		if !seen[view.SST.ID] {
@@ -105,9 +105,9 @@ func distinctSSTs(m *slatedb.Manifest) []*slatedb.SST {
 	return ssts
 }
 
-func (e *encoder) tree(t *slatedb.Tree) (l0, runs offset) {
+func (e *encoder) tree(t *slateformat.Tree) (l0, runs offset) {
 	l0 = vectorOf(e, t.L0, e.viewV2)
-	runs = vectorOf(e, t.SortedRuns, func(r *slatedb.SortedRun) offset {
+	runs = vectorOf(e, t.SortedRuns, func(r *slateformat.SortedRun) offset {
 		ssts := vectorOf(e, r.SSTs, e.viewV2)
 		fb.SortedRunV2Start(e.b)
 		fb.SortedRunV2AddId(e.b, r.ID)
@@ -117,7 +117,7 @@ func (e *encoder) tree(t *slatedb.Tree) (l0, runs offset) {
 	return l0, runs
 }
 
-func (e *encoder) segment(s *slatedb.Segment) offset {
+func (e *encoder) segment(s *slateformat.Segment) offset {
 	prefix := e.b.CreateByteVector(s.Prefix)
 	lastCompacted := e.optionalULID(s.LastCompactedL0)
 	l0, runs := e.tree(&s.Tree)
@@ -129,7 +129,7 @@ func (e *encoder) segment(s *slatedb.Segment) offset {
 	return fb.SegmentEnd(e.b)
 }
 
-func (e *encoder) externalDB(x *slatedb.ExternalDB) offset {
+func (e *encoder) externalDB(x *slateformat.ExternalDB) offset {
 	path := e.b.CreateString(x.Path)
 	source, final := e.uuid(x.SourceCheckpointID), e.optionalUUID(x.FinalCheckpointID)
 	ids := vectorOf(e, x.SSTIDs, e.ulid)
@@ -141,7 +141,7 @@ func (e *encoder) externalDB(x *slatedb.ExternalDB) offset {
 	return fb.ExternalDbEnd(e.b)
 }
 
-func (e *encoder) checkpoint(c *slatedb.Checkpoint) offset {
+func (e *encoder) checkpoint(c *slateformat.Checkpoint) offset {
 	id, name := e.uuid(c.ID), e.text(c.Name)
 	fb.CheckpointStart(e.b)
 	fb.CheckpointAddId(e.b, id)

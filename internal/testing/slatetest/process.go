@@ -10,6 +10,7 @@ import (
 
 	"github.com/oklog/ulid/v2"
 
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/slatedb"
 )
@@ -45,17 +46,17 @@ type Process struct {
 	options Options
 	random  *rand.Rand
 
-	manifest    *slatedb.Manifest
-	compactions *slatedb.Compactions
+	manifest    *slateformat.Manifest
+	compactions *slateformat.Compactions
 }
 
 // Open opens the database on a machine, and creates it when it is not there.
 func Open(ctx context.Context, name string, store objectstore.Store, options Options, random *rand.Rand) (*Process, error) {
 	p := &Process{name: name, store: store, options: options, random: random}
 	err := p.Poll(ctx)
-	if errors.Is(err, slatedb.ErrNoDatabase) {
-		p.manifest = &slatedb.Manifest{FormatVersion: options.FormatVersion, Initialized: true}
-		err = p.update(ctx, func(*slatedb.Manifest) {})
+	if errors.Is(err, slateformat.ErrNoDatabase) {
+		p.manifest = &slateformat.Manifest{FormatVersion: options.FormatVersion, Initialized: true}
+		err = p.update(ctx, func(*slateformat.Manifest) {})
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", name, err)
@@ -64,11 +65,11 @@ func Open(ctx context.Context, name string, store objectstore.Store, options Opt
 }
 
 // Manifest returns the state that the process works on.
-func (p *Process) Manifest() *slatedb.Manifest { return p.manifest }
+func (p *Process) Manifest() *slateformat.Manifest { return p.manifest }
 
 // Poll reads the latest manifest.
 func (p *Process) Poll(ctx context.Context) error {
-	m, err := slatedb.LatestManifest(ctx, p.store, p.options.Root)
+	m, err := slateformat.LatestManifest(ctx, p.store, p.options.Root)
 	if err != nil {
 		return err
 	}
@@ -80,12 +81,12 @@ func (p *Process) Poll(ctx context.Context) error {
 
 // update writes the next manifest. When another process was faster it starts
 // over from that one's.
-func (p *Process) update(ctx context.Context, change func(m *slatedb.Manifest)) error {
+func (p *Process) update(ctx context.Context, change func(m *slateformat.Manifest)) error {
 	for {
 		next := cloneManifest(p.manifest)
 		next.ID++
 		change(next)
-		path := slatedb.ManifestPath(p.options.Root, next.ID)
+		path := slateformat.ManifestPath(p.options.Root, next.ID)
 		err := p.create(ctx, path, EncodeManifest(next), objectstore.Extensions{})
 		if err == nil {
 			p.manifest = next
@@ -112,16 +113,16 @@ func (p *Process) Flush(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return p.update(ctx, func(m *slatedb.Manifest) {
+	return p.update(ctx, func(m *slateformat.Manifest) {
 		tree := treeOf(m, segment)
 		tree.L0 = slices.Insert(tree.L0, 0, p.view(sst))
 	})
 }
 
 // WriteSST writes an SST that nothing refers to yet, in parts or whole.
-func (p *Process) WriteSST(ctx context.Context, kind slatedb.StoreKind, segment string) (*slatedb.SST, error) {
-	sst := &slatedb.SST{ID: p.newID(), FormatVersion: 2}
-	path, data := slatedb.SSTPath(p.options.Root, sst.ID), SSTBytes(sst.ID)
+func (p *Process) WriteSST(ctx context.Context, kind slatedb.StoreKind, segment string) (*slateformat.SST, error) {
+	sst := &slateformat.SST{ID: p.newID(), FormatVersion: 2}
+	path, data := slateformat.SSTPath(p.options.Root, sst.ID), SSTBytes(sst.ID)
 	extensions := p.tag(kind, segment, slatedb.NoRetry)
 	if p.random.IntN(3) > 0 {
 		return sst, p.create(ctx, path, data, extensions)
@@ -143,9 +144,9 @@ func (p *Process) WriteSST(ctx context.Context, kind slatedb.StoreKind, segment 
 // Checkpoint leaves a checkpoint on the manifest that it writes.
 func (p *Process) Checkpoint(ctx context.Context, lifetime time.Duration) error {
 	id := [16]byte(p.newID())
-	return p.update(ctx, func(m *slatedb.Manifest) {
+	return p.update(ctx, func(m *slateformat.Manifest) {
 		now := time.Now()
-		m.Checkpoints = append(m.Checkpoints, slatedb.Checkpoint{
+		m.Checkpoints = append(m.Checkpoints, slateformat.Checkpoint{
 			ID: id, ManifestID: m.ID, CreateTime: now, ExpireTime: now.Add(lifetime).Truncate(time.Second),
 		})
 	})
@@ -156,17 +157,17 @@ func (p *Process) tag(kind slatedb.StoreKind, segment string, retry slatedb.Retr
 	if p.options.Untagged {
 		return objectstore.Extensions{}
 	}
-	tag := slatedb.CallTag{Kind: kind, SSTType: slatedb.TypeCompacted, Retry: retry}
+	tag := slatedb.CallTag{Kind: kind, SSTType: slateformat.TypeCompacted, Retry: retry}
 	return tag.WithSegment([]byte(segment)).Extend(objectstore.Extensions{})
 }
 
 // view shows an SST whole. Version 1 has no IDs of views.
-func (p *Process) view(sst *slatedb.SST) slatedb.SSTView {
+func (p *Process) view(sst *slateformat.SST) slateformat.SSTView {
 	id := sst.ID
 	if p.options.FormatVersion > 1 {
 		id = p.newID()
 	}
-	return slatedb.SSTView{ID: id, SST: sst}
+	return slateformat.SSTView{ID: id, SST: sst}
 }
 
 func (p *Process) newID() ulid.ULID {
@@ -192,11 +193,11 @@ func SSTBytes(id ulid.ULID) []byte {
 }
 
 // treeOf returns the tree of a segment, a new one if need be.
-func treeOf(m *slatedb.Manifest, segment string) *slatedb.Tree {
+func treeOf(m *slateformat.Manifest, segment string) *slateformat.Tree {
 	if segment == "" {
 		return &m.Root
 	}
-	i, found := slices.BinarySearchFunc(m.Segments, segment, func(s slatedb.Segment, prefix string) int {
+	i, found := slices.BinarySearchFunc(m.Segments, segment, func(s slateformat.Segment, prefix string) int {
 		switch {
 		case string(s.Prefix) < prefix:
 			return -1
@@ -206,13 +207,13 @@ func treeOf(m *slatedb.Manifest, segment string) *slatedb.Tree {
 		return 0
 	})
 	if !found {
-		m.Segments = slices.Insert(m.Segments, i, slatedb.Segment{Prefix: []byte(segment)})
+		m.Segments = slices.Insert(m.Segments, i, slateformat.Segment{Prefix: []byte(segment)})
 	}
 	return &m.Segments[i].Tree
 }
 
 // cloneManifest copies everything that a process changes.
-func cloneManifest(m *slatedb.Manifest) *slatedb.Manifest {
+func cloneManifest(m *slateformat.Manifest) *slateformat.Manifest {
 	c := *m
 	c.Checkpoints = slices.Clone(m.Checkpoints)
 	c.Root = cloneTree(m.Root)
@@ -223,7 +224,7 @@ func cloneManifest(m *slatedb.Manifest) *slatedb.Manifest {
 	return &c
 }
 
-func cloneTree(t slatedb.Tree) slatedb.Tree {
+func cloneTree(t slateformat.Tree) slateformat.Tree {
 	t.L0, t.SortedRuns = slices.Clone(t.L0), slices.Clone(t.SortedRuns)
 	return t
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/oklog/ulid/v2"
 
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/slatedb"
 )
@@ -33,14 +34,14 @@ func (p *Process) ScanCheckpoint(ctx context.Context, left time.Duration) error 
 		return nil
 	}
 	id := active[p.random.IntN(len(active))].ManifestID
-	m, err := slatedb.ReadManifest(ctx, p.store, p.options.Root, id)
+	m, err := slateformat.ReadManifest(ctx, p.store, p.options.Root, id)
 	if err != nil {
 		return fmt.Errorf("%s opens a checkpoint on manifest %d: %w", p.name, id, err)
 	}
 	return p.scan(ctx, slatedb.ReaderStore, m)
 }
 
-func (p *Process) scan(ctx context.Context, kind slatedb.StoreKind, m *slatedb.Manifest) error {
+func (p *Process) scan(ctx context.Context, kind slatedb.StoreKind, m *slateformat.Manifest) error {
 	for segment, tree := range m.Trees() {
 		for view := range tree.SSTViews() {
 			if err := p.readSST(ctx, kind, string(segment), view.SST.ID); err != nil {
@@ -69,7 +70,7 @@ func (p *Process) readSST(ctx context.Context, kind slatedb.StoreKind, segment s
 		retry = slatedb.ChecksumMismatch
 	}
 	options.Extensions = p.tag(kind, segment, retry)
-	result, err := p.store.Get(ctx, slatedb.SSTPath(p.options.Root, id), options)
+	result, err := p.store.Get(ctx, slateformat.SSTPath(p.options.Root, id), options)
 	if err != nil {
 		return err
 	}
@@ -84,7 +85,7 @@ func (p *Process) readSST(ctx context.Context, kind slatedb.StoreKind, segment s
 }
 
 // L0 returns the SSTs of the L0 of a segment.
-func L0(m *slatedb.Manifest, segment string) []ulid.ULID {
+func L0(m *slateformat.Manifest, segment string) []ulid.ULID {
 	var ids []ulid.ULID
 	for _, view := range treeOf(cloneManifest(m), segment).L0 {
 		ids = append(ids, view.SST.ID)

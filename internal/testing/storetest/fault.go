@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -104,8 +105,8 @@ func Seeded(seed uint64, rates Rates) Script {
 // changes reports whether an operation changes the store.
 func changes(op string) bool {
 	switch op {
-	case objectstore.OpPut, objectstore.OpDelete, objectstore.OpDeleteAll, objectstore.OpCopy, objectstore.OpRename,
-		objectstore.OpCreateMultipart, objectstore.OpUploadPart, objectstore.OpCompleteMultipart, objectstore.OpAbortMultipart:
+	case storeop.Put, storeop.Delete, storeop.DeleteAll, storeop.Copy, storeop.Rename,
+		storeop.CreateMultipart, storeop.UploadPart, storeop.CompleteMultipart, storeop.AbortMultipart:
 		return true
 	default:
 		return false

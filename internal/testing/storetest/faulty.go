@@ -8,6 +8,7 @@ import (
 
 	"github.com/stardustdb/stardust/internal/base/clock"
 	"github.com/stardustdb/stardust/internal/store/intercept"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -79,9 +80,9 @@ func (f *faulty) decide(ctx context.Context, op string, path objectstore.Path) (
 
 // Get implements objectstore.Store.
 func (f *faulty) Get(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
-	op := objectstore.OpGet
+	op := storeop.Get
 	if options != nil && options.Head {
-		op = objectstore.OpHead
+		op = storeop.Head
 	}
 	ctx, fault := f.decide(ctx, op, path)
 	result, err := f.Store.Get(ctx, path, options)
@@ -93,13 +94,13 @@ func (f *faulty) Get(ctx context.Context, path objectstore.Path, options *object
 
 // Put implements objectstore.Store.
 func (f *faulty) Put(ctx context.Context, path objectstore.Path, body objectstore.Body, options *objectstore.PutOptions) (*objectstore.PutResult, error) {
-	ctx, fault := f.decide(ctx, objectstore.OpPut, path)
+	ctx, fault := f.decide(ctx, storeop.Put, path)
 	return f.Store.Put(ctx, path, cutSend(body, fault), options)
 }
 
 // UploadPart implements objectstore.MultipartStore.
 func (f *faulty) UploadPart(ctx context.Context, path objectstore.Path, id string, number int, body objectstore.Body) (objectstore.Part, error) {
-	ctx, fault := f.decide(ctx, objectstore.OpUploadPart, path)
+	ctx, fault := f.decide(ctx, storeop.UploadPart, path)
 	return f.Store.UploadPart(ctx, path, id, number, cutSend(body, fault))
 }
 
@@ -119,7 +120,7 @@ type faultyUpload struct {
 }
 
 func (u *faultyUpload) PutPart(ctx context.Context, number int, body objectstore.Body) error {
-	ctx, fault := u.store.decide(ctx, objectstore.OpUploadPart, u.path)
+	ctx, fault := u.store.decide(ctx, storeop.UploadPart, u.path)
 	return u.Upload.PutPart(ctx, number, cutSend(body, fault))
 }
 

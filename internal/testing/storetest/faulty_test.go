@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/internal/testing/storetest"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"
@@ -34,7 +35,7 @@ func once(op string, fault storetest.Fault) storetest.Script {
 func TestFaultBeforeHasNoEffect(t *testing.T) {
 	inner := memory.New(nil)
 	boom := objectstore.Transient(errors.New("boom"), 0)
-	s := storetest.Faulty(inner, storetest.FaultyOptions{Script: once(objectstore.OpPut, storetest.Fault{Before: boom})})
+	s := storetest.Faulty(inner, storetest.FaultyOptions{Script: once(storeop.Put, storetest.Fault{Before: boom})})
 	_, err := s.Put(t.Context(), "object", objectstore.Bytes([]byte("x")), nil)
 	if !errors.Is(err, boom) || !objectstore.IsTransient(err) {
 		t.Fatalf("put: %v", err)
@@ -47,7 +48,7 @@ func TestFaultBeforeHasNoEffect(t *testing.T) {
 func TestFaultAfterLosesTheAnswerOnly(t *testing.T) {
 	inner := memory.New(nil)
 	boom := errors.New("boom")
-	s := storetest.Faulty(inner, storetest.FaultyOptions{Script: once(objectstore.OpPut, storetest.Fault{After: boom})})
+	s := storetest.Faulty(inner, storetest.FaultyOptions{Script: once(storeop.Put, storetest.Fault{After: boom})})
 	if _, err := s.Put(t.Context(), "object", objectstore.Bytes([]byte("x")), nil); !errors.Is(err, boom) {
 		t.Fatalf("put: %v", err)
 	}
@@ -62,7 +63,7 @@ func TestFaultyBodies(t *testing.T) {
 		t.Fatal(err)
 	}
 	read := func(fault storetest.Fault) (string, error) {
-		s := storetest.Faulty(inner, storetest.FaultyOptions{Script: once(objectstore.OpGet, fault)})
+		s := storetest.Faulty(inner, storetest.FaultyOptions{Script: once(storeop.Get, fault)})
 		result, err := s.Get(t.Context(), "object", nil)
 		if err != nil {
 			t.Fatal(err)
@@ -111,7 +112,7 @@ func TestFaultyCutSendStoresNothing(t *testing.T) {
 func TestFaultyDelaysByItsClock(t *testing.T) {
 	var slept time.Duration
 	s := storetest.Faulty(memory.New(nil), storetest.FaultyOptions{
-		Script: once(objectstore.OpList, storetest.Fault{Delay: time.Hour}),
+		Script: once(storeop.List, storetest.Fault{Delay: time.Hour}),
 		Sleep:  func(_ context.Context, d time.Duration) error { slept += d; return nil },
 	})
 	for _, err := range s.List(t.Context(), nil) {
@@ -135,7 +136,7 @@ func TestSeededDependsOnNothingElse(t *testing.T) {
 			work := func() {
 				path := objectstore.Path(fmt.Sprint("path", p))
 				for n := range 50 {
-					fault := script(objectstore.OpPut, path)
+					fault := script(storeop.Put, path)
 					mu.Lock()
 					got[fmt.Sprint(path, n)] = fmt.Sprintf("%+v", fault)
 					mu.Unlock()

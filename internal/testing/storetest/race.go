@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/stardustdb/stardust/internal/store/probe"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -23,7 +24,7 @@ var raceTests = []test{
 			})
 			e.holds(path, pattern(winner, 5000))
 		}
-		if err := objectstore.ProbeCreate(e.ctx(), e.store, "probe/dir"); err != nil {
+		if err := probe.CreateOnly(e.ctx(), e.store, "probe/dir"); err != nil {
 			e.Fatalf("probe: %v", err)
 		}
 		if left := e.list(&objectstore.ListOptions{Prefix: "probe/"}); len(left) > 0 {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/internal/base/clock"
+	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/slatenode"
 	"github.com/stardustdb/stardust/objectstore"
@@ -191,7 +192,7 @@ func (r *run) awaitCompaction(ctx context.Context, t *tenant) error {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
 	defer cancel()
 	err := kit.Poll(ctx, func() bool {
-		m, err := slatedb.LatestManifest(ctx, r.Bucket, objectstore.Path(t.root))
+		m, err := slateformat.LatestManifest(ctx, r.Bucket, objectstore.Path(t.root))
 		return err == nil && len(m.Root.SortedRuns) > 0
 	})
 	if err != nil {

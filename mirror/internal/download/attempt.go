@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/stardustdb/stardust/internal/store/retry"
+	"github.com/stardustdb/stardust/internal/store/s3pass"
 	"github.com/stardustdb/stardust/mirror/internal/draft"
 	"github.com/stardustdb/stardust/mirror/internal/local"
 	"github.com/stardustdb/stardust/mirror/internal/source"
@@ -172,7 +173,7 @@ func (d *Queue) getWhole(ctx context.Context, f *Flight, target *draft.Draft) (*
 // fetchChecksum sends a HEAD for the object's checksum. A draft that ranged reads have begun lacks the checksum,
 // since ranged responses do not include it.
 func (d *Queue) fetchChecksum(ctx context.Context, f *Flight, target *draft.Draft) error {
-	result, err := source.Head(ctx, d.Remote, f.path, objectstore.WithExtension(d.extensions(), objectstore.AskChecksum{}), d.StallTimeout)
+	result, err := source.Head(ctx, d.Remote, f.path, objectstore.WithExtension(d.extensions(), s3pass.AskChecksum{}), d.StallTimeout)
 	if err != nil {
 		return err
 	}

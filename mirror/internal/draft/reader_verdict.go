@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/stardustdb/stardust/internal/store/s3pass"
 	"github.com/stardustdb/stardust/mirror/internal/source"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -80,7 +81,7 @@ func (r *Reader) askForChecksum() {
 	if r.isShortRange || d.checkUnderLock(func() bool { return d.hasFullMetadata }) {
 		return
 	}
-	extensions := objectstore.WithExtension(r.remote.Extensions, objectstore.AskChecksum{})
+	extensions := objectstore.WithExtension(r.remote.Extensions, s3pass.AskChecksum{})
 	result, err := source.Head(r.ctx, d.table.Remote, d.path, extensions, responseTimeout)
 	if err == nil {
 		_ = d.Begin(r.ctx, result, true) // it ignores the CRC of another version

@@ -6,7 +6,7 @@ import (
 	"math"
 	"testing"
 
-	"github.com/stardustdb/stardust/mirror/vfs"
+	"github.com/stardustdb/stardust/internal/testing/simfs"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -82,7 +82,7 @@ func FuzzReadRecord(f *testing.F) {
 // indexOf returns the bytes of an index file of n entries.
 func indexOf(t testing.TB, n int) []byte {
 	t.Helper()
-	fs := vfs.NewSimulated()
+	fs := simfs.New()
 	var all []PathEntry
 	for i := range n {
 		all = append(all, PathEntry{objectstore.Path(fmt.Sprintf("dir/%d", i)), &Entry{Size: int64(i), packedMetadata: string(packMetadata(nil, "0123456789abcdef0123456789abcdef", "", ""))}})

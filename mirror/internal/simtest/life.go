@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/testing/simfs"
 	"github.com/stardustdb/stardust/mirror"
-	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"
 )
@@ -24,7 +24,7 @@ type simulation struct {
 	result  Result
 	random  *rand.Rand
 	sched   scheduler
-	disk    *vfs.Simulated
+	disk    *simfs.FS
 	store   *memory.Store
 	left    int  // operations that clients may still begin
 	calm    bool // no faults, no events
@@ -88,7 +88,7 @@ func newSimulation(options Options) *simulation {
 	random := rand.New(rand.NewPCG(options.Seed, 0x5eed))
 	s := &simulation{
 		options: options, config: drawConfig(random), random: random,
-		disk: vfs.NewSimulated(), objects: map[objectstore.Path]*object{},
+		disk: simfs.New(), objects: map[objectstore.Path]*object{},
 		contents: map[objectstore.Path][]byte{}, mutables: map[objectstore.Path]*mutable{}, quiet: map[string]int{},
 		names: map[string]objectstore.Path{},
 	}

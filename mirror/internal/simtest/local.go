@@ -8,6 +8,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/stardustdb/stardust/internal/faultfs"
 	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -18,7 +19,7 @@ const root = "/cache"
 // files returns the disk as one life sees it: operations wait at a gate and may
 // fail, and after the life's end none has an effect.
 func (s *simulation) files(l *life) vfs.FS {
-	return vfs.NewFaulty(s.disk, func(op vfs.Op, name string) error {
+	return faultfs.New(s.disk, func(op faultfs.Op, name string) error {
 		base := filepath.Base(name)
 		var err error
 		if s.isQuiet(l, op, base) {
@@ -46,14 +47,14 @@ func (s *simulation) hasEnded(l *life) bool {
 // to wait, so no choice would ever be made. There are two such mutexes: of an
 // upload that several parts are in at once, and the one that makes the
 // replacement of a local copy and the opening of one exclude each other.
-func (s *simulation) isQuiet(l *life, op vfs.Op, base string) bool {
+func (s *simulation) isQuiet(l *life, op faultfs.Op, base string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	isMeta := strings.HasSuffix(base, ".obj.meta")
 	switch op {
-	case vfs.OpMkdirAll:
+	case faultfs.OpMkdirAll:
 		return true
-	case vfs.OpRename:
+	case faultfs.OpRename:
 		if object := strings.TrimSuffix(base, ".meta"); strings.HasSuffix(object, ".obj") {
 			s.published = object
 			if !isMeta {
@@ -64,12 +65,12 @@ func (s *simulation) isQuiet(l *life, op vfs.Op, base string) bool {
 			}
 			return true
 		}
-	case vfs.OpOpen:
+	case faultfs.OpOpen:
 		s.opened = base
 		return l.built && (isMeta || strings.HasSuffix(base, ".obj"))
-	case vfs.OpRead:
+	case faultfs.OpRead:
 		return l.built && isMeta
-	case vfs.OpRemove:
+	case faultfs.OpRemove:
 		if l.built && base == s.opened && strings.HasSuffix(base, ".obj") {
 			// The replacement of a copy begins: it has found the earlier file.
 			s.published = base
@@ -82,7 +83,7 @@ func (s *simulation) isQuiet(l *life, op vfs.Op, base string) bool {
 			return true
 		}
 	}
-	if op != vfs.OpCreate && op != vfs.OpRemove {
+	if op != faultfs.OpCreate && op != faultfs.OpRemove {
 		return false
 	}
 	for name := range s.quiet {
@@ -119,18 +120,18 @@ type fuse struct {
 }
 
 // passQuietly is what happens at an operation without a gate.
-func (s *simulation) passQuietly(l *life, op vfs.Op, base string) error {
+func (s *simulation) passQuietly(l *life, op faultfs.Op, base string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var err error
-	if s.fuse.left > 0 && op != vfs.OpMkdirAll {
+	if s.fuse.left > 0 && op != faultfs.OpMkdirAll {
 		if s.fuse.left--; s.fuse.left == 0 {
 			if s.fuse.kills {
 				l.dead = true
 			} else {
 				err = syscall.EIO
 				l.localFaults++
-				if op == vfs.OpRemove {
+				if op == faultfs.OpRemove {
 					l.removeFaults++
 				}
 			}
@@ -139,7 +140,7 @@ func (s *simulation) passQuietly(l *life, op vfs.Op, base string) error {
 	if l.dead || s.hasEnded(l) {
 		err = errCrashed
 	}
-	if err != nil && (op == vfs.OpRename || op == vfs.OpRemove && base == s.published) {
+	if err != nil && (op == faultfs.OpRename || op == faultfs.OpRemove && base == s.published) {
 		s.publishFailed = true
 	}
 	text := ""

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/stardustdb/stardust/internal/store/s3pass"
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"
 )
@@ -67,7 +69,7 @@ type remote struct {
 
 // begin waits for the call to take effect.
 func (r *remote) begin(ctx context.Context, op string, path objectstore.Path, detail string) (verdict, error) {
-	v, err := r.s.sched.park(ctx, &gate{kind: gateCall, label: label("remote", op, path, detail), life: r.l, writes: writes(op), download: op == objectstore.OpGet && opOf(ctx) == nil})
+	v, err := r.s.sched.park(ctx, &gate{kind: gateCall, label: label("remote", op, path, detail), life: r.l, writes: writes(op), download: op == storeop.Get && opOf(ctx) == nil})
 	return v, r.wrap(op, path, err)
 }
 
@@ -97,7 +99,7 @@ func label(what, op string, path objectstore.Path, detail string) string {
 
 func writes(op string) bool {
 	switch op {
-	case objectstore.OpGet, objectstore.OpHead, objectstore.OpList, objectstore.OpListWithDelimiter:
+	case storeop.Get, storeop.Head, storeop.List, storeop.ListWithDelimiter:
 		return false
 	default:
 		return true
@@ -106,13 +108,13 @@ func writes(op string) bool {
 
 // Get implements objectstore.Store.
 func (r *remote) Get(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
-	op, detail := objectstore.OpGet, ""
+	op, detail := storeop.Get, ""
 	if options.Head {
-		op = objectstore.OpHead
+		op = storeop.Head
 	} else if options.Range != nil {
 		detail = options.Range.String()
 	}
-	download := op == objectstore.OpGet && opOf(ctx) == nil
+	download := op == storeop.Get && opOf(ctx) == nil
 	if download {
 		start, _, _ := options.Range.Resolve(math.MaxInt64) // the store reports an invalid range
 		r.s.downloadBegins(r.l, path, start)
@@ -144,7 +146,7 @@ func (r *remote) Get(ctx context.Context, path objectstore.Path, options *object
 // isDescribe reports whether a call is a download's HEAD. The mirror's other HEADs without an
 // operation ask for no checksum.
 func isDescribe(o *op, options *objectstore.GetOptions) bool {
-	_, checksum := objectstore.ExtensionOf[objectstore.AskChecksum](options.Extensions)
+	_, checksum := objectstore.ExtensionOf[s3pass.AskChecksum](options.Extensions)
 	return o == nil && options.Head && checksum
 }
 
@@ -218,7 +220,7 @@ func (b *remoteBody) Close() error {
 
 // Put implements objectstore.Store.
 func (r *remote) Put(ctx context.Context, path objectstore.Path, body objectstore.Body, options *objectstore.PutOptions) (*objectstore.PutResult, error) {
-	const op = objectstore.OpPut
+	const op = storeop.Put
 	r.s.reached(opOf(ctx))
 	defer r.s.alone(r.l, path, op)()
 	if _, err := r.begin(ctx, op, path, ""); err != nil {
@@ -261,7 +263,7 @@ func (r *remote) receive(ctx context.Context, op string, path objectstore.Path, 
 
 // Delete implements objectstore.Store.
 func (r *remote) Delete(ctx context.Context, path objectstore.Path) error {
-	const op = objectstore.OpDelete
+	const op = storeop.Delete
 	r.s.reached(opOf(ctx))
 	defer r.s.alone(r.l, path, op)()
 	if _, err := r.begin(ctx, op, path, ""); err != nil {
@@ -279,7 +281,7 @@ func (r *remote) Delete(ctx context.Context, path objectstore.Path) error {
 
 // DeleteAll implements objectstore.BulkDeleter.
 func (r *remote) DeleteAll(ctx context.Context, paths iter.Seq[objectstore.Path]) iter.Seq2[objectstore.Path, error] {
-	const op = objectstore.OpDeleteAll
+	const op = storeop.DeleteAll
 	return func(yield func(objectstore.Path, error) bool) {
 		for path := range paths {
 			if !yield(path, r.deleteOne(ctx, op, path)) {
@@ -310,7 +312,7 @@ func (r *remote) deleteOne(ctx context.Context, op string, path objectstore.Path
 // List implements objectstore.Store.
 func (r *remote) List(ctx context.Context, options *objectstore.ListOptions) iter.Seq2[objectstore.ObjectMeta, error] {
 	return func(yield func(objectstore.ObjectMeta, error) bool) {
-		if _, err := r.begin(ctx, objectstore.OpList, objectstore.Path(options.Prefix), ""); err != nil {
+		if _, err := r.begin(ctx, storeop.List, objectstore.Path(options.Prefix), ""); err != nil {
 			yield(objectstore.ObjectMeta{}, err)
 			return
 		}
@@ -329,7 +331,7 @@ func (r *remote) List(ctx context.Context, options *objectstore.ListOptions) ite
 
 // ListWithDelimiter implements objectstore.Store.
 func (r *remote) ListWithDelimiter(ctx context.Context, options *objectstore.ListOptions) (*objectstore.ListResult, error) {
-	const op = objectstore.OpListWithDelimiter
+	const op = storeop.ListWithDelimiter
 	if _, err := r.begin(ctx, op, objectstore.Path(options.Prefix), ""); err != nil {
 		return nil, err
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"strconv"
 
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -14,7 +15,7 @@ func (r *remote) PutMultipart(ctx context.Context, path objectstore.Path, option
 
 // CreateMultipart implements objectstore.MultipartStore.
 func (r *remote) CreateMultipart(ctx context.Context, path objectstore.Path, options *objectstore.MultipartOptions) (string, error) {
-	const op = objectstore.OpCreateMultipart
+	const op = storeop.CreateMultipart
 	if _, err := r.begin(ctx, op, path, ""); err != nil {
 		return "", err
 	}
@@ -27,7 +28,7 @@ func (r *remote) CreateMultipart(ctx context.Context, path objectstore.Path, opt
 
 // UploadPart implements objectstore.MultipartStore.
 func (r *remote) UploadPart(ctx context.Context, path objectstore.Path, id string, number int, body objectstore.Body) (objectstore.Part, error) {
-	const op = objectstore.OpUploadPart
+	const op = storeop.UploadPart
 	detail := id + " " + strconv.Itoa(number)
 	if _, err := r.begin(ctx, op, path, detail); err != nil {
 		return objectstore.Part{}, err
@@ -45,7 +46,7 @@ func (r *remote) UploadPart(ctx context.Context, path objectstore.Path, id strin
 
 // CompleteMultipart implements objectstore.MultipartStore.
 func (r *remote) CompleteMultipart(ctx context.Context, path objectstore.Path, id string, parts []objectstore.Part, options *objectstore.CompleteOptions) (*objectstore.PutResult, error) {
-	const op = objectstore.OpCompleteMultipart
+	const op = storeop.CompleteMultipart
 	r.s.reached(opOf(ctx))
 	defer r.s.alone(r.l, path, op)()
 	if _, err := r.begin(ctx, op, path, id); err != nil {
@@ -63,7 +64,7 @@ func (r *remote) CompleteMultipart(ctx context.Context, path objectstore.Path, i
 
 // AbortMultipart implements objectstore.MultipartStore.
 func (r *remote) AbortMultipart(ctx context.Context, path objectstore.Path, id string) error {
-	const op = objectstore.OpAbortMultipart
+	const op = storeop.AbortMultipart
 	if _, err := r.begin(ctx, op, path, id); err != nil {
 		return err
 	}

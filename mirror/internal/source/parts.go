@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -21,7 +22,7 @@ func PartSize(ctx context.Context, remote objectstore.Store, object objectstore.
 	defer call.Stop()
 	_, prefix := bucket.S3Location()
 	answer, err := bucket.ForwardS3(call, &objectstore.S3Request{
-		Op: objectstore.OpHead, Method: "HEAD", Key: objectstore.Path(prefix) + object.Path, Query: "partNumber=" + strconv.FormatInt(number, 10),
+		Op: storeop.Head, Method: "HEAD", Key: objectstore.Path(prefix) + object.Path, Query: "partNumber=" + strconv.FormatInt(number, 10),
 		S3Verbatim: objectstore.S3Verbatim{Header: map[string][]string{"If-Match": {`"` + object.ETag + `"`}}},
 	})
 	switch {

@@ -8,17 +8,18 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/faultfs"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/noise"
-	"github.com/stardustdb/stardust/mirror/vfs"
+	"github.com/stardustdb/stardust/internal/testing/simfs"
 )
 
 func TestAQueuedFileReadsAsWrittenAndItsQueueIsBounded(t *testing.T) {
 	for seed := range uint64(2) {
 		synctest.Test(t, func(t *testing.T) {
-			disk := vfs.NewSimulated()
-			f := New(vfs.NewFaulty(disk, func(op vfs.Op, _ string) error {
-				if op == vfs.OpWrite {
+			disk := simfs.New()
+			f := New(faultfs.New(disk, func(op faultfs.Op, _ string) error {
+				if op == faultfs.OpWrite {
 					<-time.After(time.Millisecond)
 				}
 				return nil

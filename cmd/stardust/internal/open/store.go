@@ -15,7 +15,6 @@ import (
 	"github.com/stardustdb/stardust/internal/base/fileurl"
 	"github.com/stardustdb/stardust/internal/base/redact"
 	"github.com/stardustdb/stardust/internal/store/prefix"
-	"github.com/stardustdb/stardust/internal/store/storeurl"
 	"github.com/stardustdb/stardust/internal/store/throttle"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
@@ -23,6 +22,7 @@ import (
 	"github.com/stardustdb/stardust/objectstore/file"
 	"github.com/stardustdb/stardust/objectstore/gcs"
 	"github.com/stardustdb/stardust/objectstore/memory"
+	"github.com/stardustdb/stardust/objectstore/registry"
 	"github.com/stardustdb/stardust/objectstore/s3"
 )
 
@@ -55,7 +55,7 @@ func (o *Opener) openStore(ctx context.Context, text, storeURL string, exists bo
 // openURL opens the store at storeURL, which the caller must close. Failed calls are repeated up to retries times.
 // The URL counts as named by the user, so one from a file must have passed [Opener.CheckStoredURL].
 func (o *Opener) openURL(ctx context.Context, text, storeURL string, files file.Options, retries objectstore.Retries) (objectstore.Store, func() error, error) {
-	store, closer, err := driverRegistry(files, o.Bandwidth, o.Outage.silenceTimeout()).Open(ctx, storeURL, &storeurl.Options{
+	store, closer, err := driverRegistry(files, o.Bandwidth, o.Outage.silenceTimeout()).Open(ctx, storeURL, &registry.Options{
 		Retry: o.Outage.retryOptions(text, retries),
 	})
 	if err != nil {
@@ -129,12 +129,12 @@ func (o *Opener) WithObject(ctx context.Context, rawURL, name string, write bool
 const CommandRetries = 8
 
 // Registry returns the stores that commands take URLs of.
-func Registry(files file.Options) *storeurl.Registry {
+func Registry(files file.Options) *registry.Registry {
 	return driverRegistry(files, objectstore.Bandwidth{}, 0)
 }
 
-func driverRegistry(files file.Options, bandwidth objectstore.Bandwidth, silence time.Duration) *storeurl.Registry {
-	r := &storeurl.Registry{}
+func driverRegistry(files file.Options, bandwidth objectstore.Bandwidth, silence time.Duration) *registry.Registry {
+	r := &registry.Registry{}
 	r.Register("s3", s3.Opener(&s3.Options{Silence: silence, Bandwidth: bandwidth}))
 	r.Register("gs", gcs.Opener(&gcs.Options{Silence: silence, Bandwidth: bandwidth}))
 	r.Register("az", azure.Opener(&azure.Options{Silence: silence, Bandwidth: bandwidth}))
@@ -145,8 +145,8 @@ func driverRegistry(files file.Options, bandwidth objectstore.Bandwidth, silence
 
 // throttled limits the bandwidth of a store driver that has no option for that: a directory may be
 // on another machine.
-func throttled(open storeurl.Opener, bandwidth objectstore.Bandwidth) storeurl.Opener {
-	return func(ctx context.Context, u *url.URL, params *storeurl.Params) (objectstore.Store, io.Closer, string, error) {
+func throttled(open registry.Opener, bandwidth objectstore.Bandwidth) registry.Opener {
+	return func(ctx context.Context, u *url.URL, params *registry.Params) (objectstore.Store, io.Closer, string, error) {
 		store, closer, prefix, err := open(ctx, u, params)
 		if err == nil && bandwidth != (objectstore.Bandwidth{}) {
 			store = throttle.New(store, &throttle.Options{Bandwidth: bandwidth})
