@@ -13,11 +13,11 @@ SONAME   := stardust.dll
 LINKNAME := libstardust.dll
 LINK     := -w
 else ifeq ($(SYSTEM),darwin)
-SONAME   := libstardust.1.dylib
+SONAME   := libstardust.2.dylib
 LINKNAME := libstardust.dylib
 LINK     := -w -extldflags=-Wl,-install_name,@rpath/$(SONAME)
 else
-SONAME   := libstardust.so.1
+SONAME   := libstardust.so.2
 LINKNAME := libstardust.so
 LINK     := -w -extldflags=-Wl,-soname,$(SONAME)
 endif

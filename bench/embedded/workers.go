@@ -107,7 +107,7 @@ func library() string {
 		build := exec.Command("make", "-s", "-C", "../..", "shared")
 		build.Stderr = os.Stderr
 		check(build.Run())
-		check(os.Setenv(variable, must(filepath.Abs("../../build/libstardust.so.1"))))
+		check(os.Setenv(variable, must(filepath.Abs("../../build/libstardust.so.2"))))
 		syscall.Sync()
 	}
 	return os.Getenv(variable)

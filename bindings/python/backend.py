@@ -29,8 +29,8 @@ HERE = Path(__file__).resolve().parent
 IS_SDIST = (HERE / "PKG-INFO").exists()
 ROOT = HERE if IS_SDIST else HERE.parent.parent
 # The linker's flags are those of "make shared", which Windows users need not have.
-LINK = {"win32": "-w", "darwin": "-w -extldflags=-Wl,-install_name,@rpath/libstardust.1.dylib"}.get(
-    sys.platform, "-w -extldflags=-Wl,-soname,libstardust.so.1"
+LINK = {"win32": "-w", "darwin": "-w -extldflags=-Wl,-install_name,@rpath/libstardust.2.dylib"}.get(
+    sys.platform, "-w -extldflags=-Wl,-soname,libstardust.so.2"
 )
 ENTRY_POINTS = "[fsspec.specs]\nstardust = stardust.fsspec:StardustFileSystem\n"
 OLDEST_GLIBC = (2, 17)  # the first for which pip knows tags of every architecture
@@ -113,7 +113,7 @@ def _platform(library: bytes) -> str:
 def _library_name(target: str) -> str:
     if target.startswith(("win", "mingw")):
         return "stardust.dll"
-    return "libstardust.1.dylib" if target.startswith("macosx") else "libstardust.so.1"
+    return "libstardust.2.dylib" if target.startswith("macosx") else "libstardust.so.2"
 
 
 def _library() -> bytes:

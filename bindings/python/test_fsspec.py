@@ -50,7 +50,7 @@ class TestPipe(abstract.AbstractPipeTests, Fixtures):
 
 
 def test_the_package_is_the_installed_one():
-    assert os.path.exists(os.path.join(os.path.dirname(stardust.__file__), "libstardust.so.1"))
+    assert os.path.exists(os.path.join(os.path.dirname(stardust.__file__), "libstardust.so.2"))
 
 
 def test_an_earlier_revision_is_read_and_not_written(fs):

@@ -26,10 +26,6 @@ STARDUST_EXPORT stardust_result stardust_db_write_file(stardust_db db, const cha
 	return libstardust_db_write_file(db, path, (uintptr_t)data, length, flags, 0, 0, NULL);
 }
 
-STARDUST_EXPORT stardust_result stardust_db_write_file_if(stardust_db db, const char *path, const void *data, size_t length, stardust_flags flags, int64_t expected_revision) {
-	return libstardust_db_write_file(db, path, (uintptr_t)data, length, flags, expected_revision, 0, NULL);
-}
-
 STARDUST_EXPORT stardust_result stardust_batch_write_file(stardust_batch batch, const char *path, const void *data, size_t length, stardust_flags flags, int64_t expected_revision) {
 	return libstardust_batch_write_file(batch, path, (uintptr_t)data, length, flags, expected_revision, 0, NULL);
 }

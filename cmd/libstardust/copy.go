@@ -124,31 +124,17 @@ func stardust_db_restore(handle C.stardust_db, path *C.stardust_const_char, sour
 	})
 }
 
-//export stardust_db_undo
-func stardust_db_undo(handle C.stardust_db, path *C.stardust_const_char, revision C.int64_t, cancel C.stardust_cancel) C.stardust_result {
-	c, err := newHistoryCall(handle, path, 0, cancel)
-	if err != nil {
-		return fail(err)
-	}
-	return c.of.run(func() C.stardust_result { return emptyResult(c.undo(int64(revision), false)) })
-}
-
-//export stardust_db_undo_name
-func stardust_db_undo_name(handle C.stardust_db, path, name *C.stardust_const_char, cancel C.stardust_cancel) C.stardust_result {
-	return undoByName(handle, path, name, false, cancel, emptyResult)
-}
-
 //export stardust_db_take_back
 func stardust_db_take_back(handle C.stardust_db, path, name *C.stardust_const_char, cancel C.stardust_cancel) C.stardust_result {
-	return undoByName(handle, path, name, false, cancel, outcomeResult)
+	return undoByName(handle, path, name, false, cancel)
 }
 
 //export stardust_db_take_back_dry_run
 func stardust_db_take_back_dry_run(handle C.stardust_db, path, name *C.stardust_const_char, cancel C.stardust_cancel) C.stardust_result {
-	return undoByName(handle, path, name, true, cancel, outcomeResult)
+	return undoByName(handle, path, name, true, cancel)
 }
 
-func undoByName(handle C.stardust_db, path, name *C.stardust_const_char, isDryRun bool, cancel C.stardust_cancel, answer func(history.Outcome, error) C.stardust_result) C.stardust_result {
+func undoByName(handle C.stardust_db, path, name *C.stardust_const_char, isDryRun bool, cancel C.stardust_cancel) C.stardust_result {
 	c, badPath := newHistoryCall(handle, path, 0, cancel)
 	_, text, badName := databaseAndName(handle, name)
 	err := cmp.Or(badPath, badName)
@@ -160,19 +146,13 @@ func undoByName(handle C.stardust_db, path, name *C.stardust_const_char, isDryRu
 		if err != nil {
 			return fail(err)
 		}
-		return answer(c.undo(revision, isDryRun))
+		return outcomeResult(history.TakeBack(c.ctx, c.db, revision, &history.UndoOptions{Path: c.path, Run: true, DryRun: isDryRun}))
 	})
-}
-
-func (c *historyCall) undo(revision int64, isDryRun bool) (history.Outcome, error) {
-	return history.TakeBack(c.ctx, c.db, revision, &history.UndoOptions{Path: c.path, Run: true, DryRun: isDryRun})
 }
 
 func outcomeResult(o history.Outcome, err error) C.stardust_result {
 	return valueOrConflictsResult(newOutcome(o), err)
 }
-
-func emptyResult(_ history.Outcome, err error) C.stardust_result { return fail(err) }
 
 // outcomeJSON is the JSON form of a [history.Outcome].
 type outcomeJSON struct {

@@ -12,7 +12,7 @@ import (
 func (l *library) testDjango(t *testing.T) {
 	python, django := need.Program(t, need.PythonData), need.Program(t, need.Django)
 	dir := t.TempDir()
-	wheel := only(t, pack(t, "python", l.installed("lib/libstardust.so.1")), "*.whl")
+	wheel := only(t, pack(t, "python", l.installed("lib/libstardust.so.2")), "*.whl")
 	runIn(t, dir, elsewhere(t), python, "-m", "pip", "install", "--target", "site", wheel)
 	for _, name := range []string{"test_django.py", "test_generated.py"} {
 		run(t, "cp", filepath.Join("..", "..", "bindings", "python", name), dir) // away from the source of the package

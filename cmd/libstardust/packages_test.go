@@ -143,7 +143,7 @@ func TestPipNeedsNeitherAShellNorMake(t *testing.T) {
 	}
 	env := append(os.Environ(), "PATH="+programs, "GO=go", "STARDUST_LIBRARY=", "PYTHONDONTWRITEBYTECODE=1")
 	runIn(t, dir, env, python, "-m", "pip", "install", "--no-index", "--target", "site", source)
-	built := read(t, filepath.Join(dir, "site", "stardust", "libstardust.so.1"))
+	built := read(t, filepath.Join(dir, "site", "stardust", "libstardust.so.2"))
 	if !strings.HasPrefix(built, "build -buildmode=c-shared") {
 		t.Errorf("Go was called with %q", built)
 	}
@@ -154,7 +154,7 @@ func (l *library) testDataTools(t *testing.T) {
 	python := need.Program(t, need.PythonData)
 	dir := t.TempDir()
 	env := append(elsewhere(t), "PYTHONPATH="+filepath.Join(dir, "site"), "PYTHONDONTWRITEBYTECODE=1")
-	wheel := only(t, pack(t, "python", l.installed("lib/libstardust.so.1")), "*.whl")
+	wheel := only(t, pack(t, "python", l.installed("lib/libstardust.so.2")), "*.whl")
 	runIn(t, dir, env, python, "-m", "pip", "install", "--target", "site", wheel)
 	for _, name := range []string{"conftest.py", "test_fsspec.py", "test_fsspec_tools.py", "test_fsspec_transactions.py", "test_gunicorn.py", "test_options.py"} {
 		run(t, "cp", filepath.Join("..", "..", "bindings", "python", name), dir) // away from the source of the package
@@ -167,7 +167,7 @@ func (l *library) testWheel(t *testing.T) {
 	python := need.Program(t, need.Pip)
 	dir := t.TempDir()
 	env := append(elsewhere(t), "PYTHONPATH="+filepath.Join(dir, "site"))
-	library := l.installed("lib/libstardust.so.1")
+	library := l.installed("lib/libstardust.so.2")
 	wheel := only(t, pack(t, "python", library), "*-manylinux_"+neededGlibc(t, library)+"_*.whl")
 	runIn(t, dir, env, python, "-m", "pip", "install", "--target", "site", wheel)
 	write(t, filepath.Join(dir, "first.py"), firstProgram(t, "python.md", "python"))
@@ -212,7 +212,7 @@ func (l *library) testTarballs(t *testing.T) {
 	write(t, filepath.Join(dir, "package.json"), `{"type": "module"}`)
 	run(t, "cp", "-RL", koffi, dir) // in place of the registry's
 	runIn(t, dir, env, npm, "install", "--ignore-scripts", "--no-audit", "--no-fund", "--omit=dev", "./koffi",
-		only(t, pack(t, "node", l.installed("lib/libstardust.so.1")), "stardustdb-"+release.Version+".tgz"),
+		only(t, pack(t, "node", l.installed("lib/libstardust.so.2")), "stardustdb-"+release.Version+".tgz"),
 		only(t, pack(t, "client"), "stardust-client-"+release.Version+".tgz"))
 	write(t, filepath.Join(dir, "first.ts"), firstProgram(t, "node.md", "js"))
 	write(t, filepath.Join(dir, "client.ts"), clientProgram)

@@ -130,15 +130,6 @@ func nodeDocument(r stardust.Record, err error) (*stardust.Document, error) {
 	return documentOf(nodeJSON(r))
 }
 
-//export stardust_db_resolve
-func stardust_db_resolve(handle C.stardust_db, path *C.stardust_const_char, into *C.int64_t) C.stardust_result {
-	p, err := pathInDatabase(handle, path, 0, 0)
-	if err != nil {
-		return fail(err)
-	}
-	return fail(p.entity(into))
-}
-
 //export stardust_snapshot_resolve
 func stardust_snapshot_resolve(handle C.stardust_snapshot, path *C.stardust_const_char, into *C.int64_t) C.stardust_result {
 	p, err := pathInSnapshot(handle, path)
@@ -291,12 +282,7 @@ func stardust_db_move_if(handle C.stardust_db, from, to *C.stardust_const_char, 
 
 //export stardust_db_remove
 func stardust_db_remove(handle C.stardust_db, path *C.stardust_const_char, flags C.stardust_flags) C.stardust_result {
-	return stardust_db_remove_if(handle, path, flags, 0)
-}
-
-//export stardust_db_remove_if
-func stardust_db_remove_if(handle C.stardust_db, path *C.stardust_const_char, flags C.stardust_flags, expected C.int64_t) C.stardust_result {
-	return stardust_db_remove_if_entity(handle, path, flags, expected, 0)
+	return stardust_db_remove_if_entity(handle, path, flags, 0, 0)
 }
 
 //export stardust_db_remove_if_entity

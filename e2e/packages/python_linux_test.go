@@ -34,7 +34,7 @@ func TestTheWheelWorksOnTheOldestAndTheNewestPython(t *testing.T) {
 func TestTheLibrarySearchesNoDirectoryOfItsBuilder(t *testing.T) {
 	u := newUser(t)
 	u.run(need.Program(t, need.NewestPython), pipInstall("--find-links", u.dist, "stardustdb")...)
-	library, err := elf.NewFile(bytes.NewReader(u.read("stardust/libstardust.so.1")))
+	library, err := elf.NewFile(bytes.NewReader(u.read("stardust/libstardust.so.2")))
 	kit.Must(t, err)
 	for _, tag := range []elf.DynTag{elf.DT_RPATH, elf.DT_RUNPATH} {
 		paths, err := library.DynString(tag)

@@ -28,8 +28,8 @@ const ProblemFn = type("stardust_problem_fn", "int stardust_problem_fn(void *con
 type("stardust_watch", { progress: koffi.pointer(ProgressFn), problem: koffi.pointer(ProblemFn), context: "void *", cancel: "uint64_t" });
 
 const version = library.func("uint32_t stardust_abi_version()")();
-if (version < 1010 || version >= 2000) {
-  throw new Error(`libstardust has the interface ${version}; this package needs 1010 to 1999`);
+if (version < 2000 || version >= 3000) {
+  throw new Error(`libstardust has the interface ${version}; this package needs 2000 to 2999`);
 }
 
 /**

@@ -2,10 +2,10 @@
 "use strict";
 
 /** @type {Record<string, string>} */
-const names = { win32: "stardust.dll", darwin: "libstardust.1.dylib" };
+const names = { win32: "stardust.dll", darwin: "libstardust.2.dylib" };
 
 /** The library's file name on this system. */
-exports.NAME = names[process.platform] ?? "libstardust.so.1";
+exports.NAME = names[process.platform] ?? "libstardust.so.2";
 
 /**
  * The package with the library, for each platform that a release has one for.

@@ -16,7 +16,7 @@ EXCLUSIVE, APPEND, RECURSIVE, DIRECTORY, SHARED, IF_EXISTS, BACKGROUND, NAMES, E
 FORCE = 4096
 IF_FREE = 1024
 _RTLD_DI_LINKMAP, _MFD_CLOEXEC = 2, 1
-_NAME = {"win32": "stardust.dll", "darwin": "libstardust.1.dylib"}.get(sys.platform, "libstardust.so.1")
+_NAME = {"win32": "stardust.dll", "darwin": "libstardust.2.dylib"}.get(sys.platform, "libstardust.so.2")
 
 
 class CError(ctypes.Structure):
@@ -237,8 +237,8 @@ def _open_copy(file: str | None, forks: int) -> ctypes.CDLL:
 
 def _functions(library: ctypes.CDLL) -> dict[str, Any]:
     version = library.stardust_abi_version()
-    if not 1010 <= version < 2000:
-        raise ImportError(f"libstardust has the interface {version}; this package needs 1010 to 1999")
+    if not 2000 <= version < 3000:
+        raise ImportError(f"libstardust has the interface {version}; this package needs 2000 to 2999")
     functions = {}
     for name, (returns, *takes) in _prototypes().items():
         function = functions[name] = getattr(library, "stardust_" + name)

@@ -54,7 +54,6 @@ static void every_call(uint64_t h, stardust_status want, char skip) {
 	if (skip != 'd') {
 		FAILS(want, stardust_db_close(h));
 		FAILS(want, stardust_db_plugin_call(h, "objects", "get", document));
-		FAILS(want, stardust_db_plugin_call_cancelable(h, "objects", "get", document, cancel));
 		FAILS(want, stardust_db_call(h, "objects", "get", document, &new_document));
 		FAILS(want, stardust_db_plugin_stream_open(h, "objects", "upload", 0, &new_stream));
 		FAILS(want, stardust_db_info(h));
@@ -69,7 +68,6 @@ static void every_call(uint64_t h, stardust_status want, char skip) {
 	if (skip != 'o') {
 		FAILS(want, stardust_document_text(h, STARDUST_JSON, &text, &count));
 		FAILS(want, stardust_db_plugin_call(db, "objects", "get", h));
-		FAILS(want, stardust_snapshot_plugin_call(snapshot, "objects", "get", h));
 		FAILS(want, stardust_db_call(db, "objects", "get", h, &new_document));
 		FAILS(want, stardust_snapshot_call(snapshot, "objects", "get", h, &new_document));
 		EXPECT(stardust_document_release(h) == want);
@@ -94,7 +92,6 @@ static void every_call(uint64_t h, stardust_status want, char skip) {
 	}
 	if (skip != 's') {
 		FAILS(want, stardust_snapshot_revision(h, &number));
-		FAILS(want, stardust_snapshot_plugin_call(h, "objects", "get", document));
 		FAILS(want, stardust_snapshot_call(h, "objects", "get", document, &new_document));
 		FAILS(want, stardust_snapshot_export(h, 0, file, 0, NULL));
 		EXPECT(stardust_snapshot_release(h) == want);
@@ -107,7 +104,6 @@ static void every_call(uint64_t h, stardust_status want, char skip) {
 		EXPECT(stardust_cancel_release(h) == want);
 		if (h != 0) {
 			watch.cancel = h;
-			FAILS(want, stardust_db_plugin_call_cancelable(db, "objects", "get", document, h));
 			FAILS(want, stardust_db_hold_writes(db, h, &new_hold));
 			FAILS(want, stardust_db_check(db, &watch));
 			FAILS(want, stardust_db_backup(db, file, &watch));
@@ -146,7 +142,6 @@ static void null_pointers(void) {
 	FAILS(want, stardust_db_open("x", 0, NULL));
 	FAILS(want, stardust_db_plugin_call(db, NULL, "get", document));
 	FAILS(want, stardust_db_plugin_call(db, "objects", NULL, document));
-	FAILS(want, stardust_db_plugin_call_cancelable(db, NULL, NULL, document, 0));
 	FAILS(want, stardust_db_call(db, NULL, "get", document, &other));
 	FAILS(want, stardust_db_call(db, "objects", NULL, document, &other));
 	FAILS(want, stardust_db_call(db, "objects", "get", document, NULL));
@@ -160,7 +155,6 @@ static void null_pointers(void) {
 	FAILS(want, stardust_db_as_of(db, 0, NULL));
 	FAILS(want, stardust_db_snapshot(db, NULL));
 	FAILS(want, stardust_snapshot_revision(snapshot, NULL));
-	FAILS(want, stardust_snapshot_plugin_call(snapshot, NULL, NULL, document));
 	FAILS(want, stardust_snapshot_call(snapshot, NULL, NULL, document, &other));
 	FAILS(want, stardust_snapshot_call(snapshot, "objects", "get", document, NULL));
 	FAILS(want, stardust_snapshot_export(snapshot, 0, NULL, 0, NULL));
@@ -192,7 +186,6 @@ static void wrong_arguments(void) {
 	FAILS(want, stardust_document_text(document, INT32_MIN, &text, NULL));
 	FAILS(want, stardust_db_open("x", unknown, &other));
 	FAILS(want, stardust_db_plugin_call(db, "subjects", "get", document));
-	FAILS(want, stardust_db_plugin_call_cancelable(db, "subjects", "get", document, cancel));
 	FAILS(want, stardust_db_plugin_call(db, "objects", "\xff", document));
 	FAILS(want, stardust_db_plugin_call(db, "objects", "get", list));
 	FAILS(want, stardust_db_plugin_call(db, "objects", "get", unknown));
@@ -211,7 +204,7 @@ static void wrong_arguments(void) {
 	FAILS(want, stardust_stream_finish(reader));
 	FAILS(want, stardust_stream_read(upload, buffer, 1, &count));
 	FAILS(want, stardust_stream_read_at(reader, buffer, 1, -1, &count));
-	FAILS(STARDUST_UNAVAILABLE, stardust_snapshot_plugin_call(snapshot, "objects", "create", list));
+	FAILS(STARDUST_UNAVAILABLE, stardust_snapshot_call(snapshot, "objects", "create", list, &view));
 	EXPECT(strcmp(stardust_status_name(77), "unknown") == 0);
 	EXPECT(strcmp(stardust_status_name(STARDUST_IO), "io_error") == 0);
 	stardust_document_release(bad);
@@ -325,7 +318,6 @@ void badinput(const char *directory, const char *argument) {
 	FAILS(STARDUST_CLOSED, stardust_db_info(db));
 	FAILS(STARDUST_CLOSED, stardust_db_plugin_call(db, "objects", "get", document));
 	FAILS(STARDUST_CLOSED, stardust_db_call(db, "objects", "get", document, &taken));
-	FAILS(STARDUST_CLOSED, stardust_snapshot_plugin_call(snapshot, "objects", "get", document));
 	FAILS(STARDUST_CLOSED, stardust_snapshot_call(snapshot, "objects", "get", document, &taken));
 	{
 		char byte;

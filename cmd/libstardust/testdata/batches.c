@@ -122,7 +122,9 @@ static void entities(stardust_db db) {
 	OK(stardust_batch_write_file(batch, "/next/f", "2", 1, 0, 0));
 	OK(stardust_batch_commit(batch, &revision));
 	stardust_batch_release(batch);
-	OK(stardust_db_resolve(db, "/live/f", &entity));
+	stardust_node first;
+	OK(stardust_stat(db, "/live/f", 0, &first));
+	entity = first.entity;
 	OK(stardust_db_move(db, "/live", "/old", 0));
 	OK(stardust_db_move(db, "/next", "/live", 0));
 	FAILS(STARDUST_CONFLICT, stardust_db_write_file_if_entity(db, "/live/f", "3", 1, 0, revision, entity));

@@ -103,13 +103,13 @@ void features(const char *dir, const char *argument) {
 	OK(stardust_db_as_of(db, 0, &before));
 	OK(call(db, "create", "[{name later}]"));
 	request = dust("parent 0");
-	report = TAKE(stardust_snapshot_plugin_call(latest, "objects", "children", request));
+	OK(stardust_snapshot_call(latest, "objects", "children", request, &report));
 	EXPECT(strstr(json(report), "later") == NULL && strstr(json(report), "file0") != NULL);
 	stardust_document_release(report);
-	report = TAKE(stardust_snapshot_plugin_call(before, "objects", "children", request));
+	OK(stardust_snapshot_call(before, "objects", "children", request, &report));
 	EXPECT(strcmp(json(report), "[]") == 0);
 	stardust_document_release(report);
-	report = TAKE(stardust_db_plugin_call_cancelable(db, "objects", "children", request, cancel));
+	report = TAKE(stardust_db_plugin_call(db, "objects", "children", request));
 	EXPECT(strstr(json(report), "later") != NULL);
 	stardust_document_release(report);
 
@@ -165,7 +165,6 @@ void features(const char *dir, const char *argument) {
 	canceled_with_report(stardust_db_export(db, 0, out, 0, &canceled));
 	FAILS(STARDUST_CANCELED, stardust_db_backup(db, strcat(copy, ".2"), &canceled));
 	FAILS(STARDUST_CANCELED, stardust_db_hold_writes(db, cancel, &first));
-	FAILS(STARDUST_CANCELED, stardust_db_plugin_call_cancelable(db, "objects", "children", request, cancel));
 
 	/* A refused call changes nothing and says what it was about. */
 	result = call(db, "create", "[{name held}]");

@@ -87,8 +87,8 @@ static void attribute_refusals(stardust_db db, const char *dir) {
 	stardust_document patch = dust("\"stardust/object/digest\" {#sha256 e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855}");
 	stardust_db bare = 0;
 
-	FAILS(STARDUST_INVALID_ARGUMENT, stardust_db_resolve(db, "/log", NULL));
-	FAILS(STARDUST_INVALID_ARGUMENT, stardust_db_resolve(db, NULL, &number));
+	FAILS(STARDUST_INVALID_ARGUMENT, stardust_stat(db, "/log", 0, NULL));
+	FAILS(STARDUST_INVALID_ARGUMENT, stardust_db_stat(db, NULL));
 	FAILS(STARDUST_INVALID_ARGUMENT, stardust_db_find_revision(db, NULL, &number));
 	FAILS(STARDUST_INVALID_ARGUMENT, stardust_db_find_revision(db, "latest", NULL));
 	FAILS(STARDUST_INVALID_ARGUMENT, stardust_db_set_tag(db, NULL, 0));

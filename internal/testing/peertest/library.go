@@ -33,5 +33,5 @@ func Make(t testing.TB, arguments ...string) (built string) {
 // Library returns the shared C library for Linux, built from this source. Tests must not change the file.
 func Library(t testing.TB) string {
 	t.Helper()
-	return filepath.Join(Make(t, "shared"), "libstardust.so.1")
+	return filepath.Join(Make(t, "shared"), "libstardust.so.2")
 }

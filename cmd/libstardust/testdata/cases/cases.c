@@ -40,9 +40,10 @@ static void read_node(stardust_db db, const char *path, const char *name, const 
 	stardust_snapshot past = 0;
 	int64_t revision = 0, entity = 0;
 	if (*name == '\0') {
-		if (failed(stardust_db_resolve(db, path, &entity))) return;
-		if (to == NULL) answer(stardust_db_attributes(db, entity), whole);
-		else answer(stardust_db_export(db, entity, to, 0, NULL), files_of_report);
+		stardust_node node;
+		if (failed(stardust_stat(db, path, 0, &node))) return;
+		if (to == NULL) answer(stardust_db_attributes(db, node.entity), whole);
+		else answer(stardust_db_export(db, node.entity, to, 0, NULL), files_of_report);
 		return;
 	}
 	if (failed(stardust_db_find_revision(db, name, &revision)) || failed(stardust_db_as_of(db, revision, &past))) return;
@@ -55,9 +56,9 @@ static void read_node(stardust_db db, const char *path, const char *name, const 
 
 static void patch(stardust_db db, const char *path, const char *json, const char *expected) {
 	stardust_document document = 0;
-	int64_t entity = 0;
+	stardust_node node;
 	if (failed(stardust_document_parse(json, strlen(json), STARDUST_JSON, &document))) return;
-	if (!failed(stardust_db_resolve(db, path, &entity))) answer(stardust_db_patch(db, entity, document, atoi(expected)), whole);
+	if (!failed(stardust_stat(db, path, 0, &node))) answer(stardust_db_patch(db, node.entity, document, atoi(expected)), whole);
 	stardust_document_release(document);
 }
 
