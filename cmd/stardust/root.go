@@ -76,7 +76,7 @@ Exit codes: 0 done, 1 something failed, 2 invalid usage, 130 interrupted.`,
 		if args := cmd.Flags().Args(); cmd.HasSubCommands() && len(args) > 0 {
 			return runGroup(cmd, args) // the flag is of a command that does not exist
 		}
-		return ui.Usage(withFlagAdvice(cmd, err))
+		return ui.Usage(withDashAdvice(cmd, err))
 	})
 	root.Flags().BoolVar(&wantsVersion, "version", false, "show version information")
 	flags := root.PersistentFlags()
@@ -107,6 +107,7 @@ Exit codes: 0 done, 1 something failed, 2 invalid usage, 130 interrupted.`,
 		}
 		root.AddCommand(cmd)
 	}
+	suggestCommands(root)
 	addNoCreateFlag(e, root)
 	addPrintCommitFlag(e, root)
 	useOwnParsers(root)
@@ -144,16 +145,13 @@ func runGroup(cmd *cobra.Command, args []string) error {
 		return ui.Usagef("a subcommand is required")
 	}
 	text := fmt.Sprintf("there is no command %q", args[0])
-	instead := wayOf(commandGuesses(cmd), args[0])
-	if instead != "" {
-		return ui.Usagef("%s; did you mean %s?", text, instead)
-	}
 	if _, err := os.Stat(args[0]); err == nil && !cmd.HasParent() {
 		return ui.Usagef("%s; the command comes first, such as %s", text, ui.Command("ls", args[0]))
 	}
 	cmd.SuggestionsMinimumDistance = min(2, len(args[0])/2) // or every short command would resemble a short word
 	if similar := cmd.SuggestionsFor(args[0]); len(similar) > 0 {
-		text += "; did you mean " + strings.Join(similar, " or ") + "?"
+		slices.Sort(similar)
+		text += "; did you mean " + strings.Join(slices.Compact(similar), " or ") + "?"
 	}
 	return ui.Usagef("%s", text)
 }
