@@ -11,12 +11,8 @@ import (
 // Lines returns the lines of a file of patterns, in any encoding that [parse.Text] knows and
 // with any line ends. It refuses a file with a NUL byte in a pattern, which is no text.
 func Lines(data []byte) ([]string, error) {
-	decoded, err := parse.Text(data)
-	if err != nil {
-		return nil, err
-	}
 	// A carriage return that ends a class is no line end: macOS has files that Icon[\r] matches.
-	text := regexp.MustCompile(`\r+\n|\r\]?`).ReplaceAllStringFunc(string(decoded), func(end string) string {
+	text := regexp.MustCompile(`\r+\n|\r\]?`).ReplaceAllStringFunc(string(parse.Text(data)), func(end string) string {
 		if end == "\r]" {
 			return end
 		}
@@ -26,7 +22,7 @@ func Lines(data []byte) ([]string, error) {
 	for i := range lines {
 		line := strings.TrimLeft(lines[i], parse.ByteOrderMark) // concatenated files have one on later lines too
 		if !strings.HasPrefix(line, "#") && strings.ContainsRune(line, 0) {
-			return nil, fmt.Errorf("line %d is not text in UTF-8 or UTF-16; save the file as UTF-8", i+1)
+			return nil, fmt.Errorf("line %d is not text in UTF-8, or in UTF-16 with a byte order mark; save the file as UTF-8", i+1)
 		}
 		lines[i] = line
 	}

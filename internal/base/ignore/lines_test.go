@@ -8,7 +8,7 @@ import (
 
 func TestLinesOfEveryEncoding(t *testing.T) {
 	for _, data := range []string{
-		"a\nä", "a\r\nä", "a\rä", "a\r\r\nä", "\ufeffa\n\ufeffä", "\xff\xfea\x00\r\x00\n\x00\xe4\x00", "\xfe\xff\x00a\x00\r\x00\xe4", "a\x00\n\x00\xe4\x00",
+		"a\nä", "a\r\nä", "a\rä", "a\r\r\nä", "\ufeffa\n\ufeffä", "\xff\xfea\x00\r\x00\n\x00\xe4\x00", "\xfe\xff\x00a\x00\r\x00\xe4",
 	} {
 		if got, err := Lines([]byte(data)); !slices.Equal(got, []string{"a", "ä"}) || err != nil {
 			t.Errorf("%q has the lines %q, %v", data, got, err)

@@ -59,15 +59,6 @@ func checkQuery(query url.Values, parameters []*huma.Param) error {
 // maxSmallDocument bounds a login or the request for a link, in bytes.
 const maxSmallDocument = 16 << 10
 
-// decodeText returns a document in UTF-8, however an editor or a shell saved it.
-func decodeText(data []byte) ([]byte, error) {
-	text, err := parse.Text(data)
-	if err != nil {
-		return nil, badRequest("the document " + err.Error())
-	}
-	return text, nil
-}
-
 // checkJSONMembers refuses a text unless it is one JSON object with the members of a schema,
 // each at most once. Their case does not matter, since Go's untagged structs send "Path" for
 // "path". encoding/json alone takes the last of two, and null for nothing.
@@ -113,9 +104,7 @@ func (h *Handler) readSmallJSON(w http.ResponseWriter, r *http.Request, schema *
 	if err != nil {
 		return bodyError(err)
 	}
-	if text, err = decodeText(text); err != nil {
-		return err
-	}
+	text = parse.Text(text)
 	if err := h.checkJSONMembers(text, schema); err != nil {
 		return err
 	}
@@ -168,16 +157,13 @@ func (h *Handler) admitDocument(w http.ResponseWriter, r *http.Request, route do
 		text.Grow(int(min(most, max(r.ContentLength, 0)))) // growing by doubling would take three times the memory
 		_, err = text.ReadFrom(body)
 	}
-	document, undecoded := decodeText(text.Bytes())
+	document := parse.Text(text.Bytes())
 	if _, large := errors.AsType[*http.MaxBytesError](err); large || countValues(document) > maxValues {
 		return done, newProblem(stardust.StatusInvalidArgument, codeTooLarge,
 			fmt.Sprintf("a document has at most %d bytes and %d values", h.options.MaxDocument, maxValues), http.StatusRequestEntityTooLarge)
 	}
 	if err != nil && err != io.EOF {
 		return done, newProblem(stardust.StatusInvalidArgument, codeBody, "the document is incomplete: "+err.Error(), http.StatusBadRequest)
-	}
-	if undecoded != nil {
-		return done, undecoded
 	}
 	r.Body = io.NopCloser(bytes.NewReader(document))
 	if route.members == nil {

@@ -16,6 +16,9 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"golang.org/x/text/encoding"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/encoding/unicode/utf32"
 	"golang.org/x/text/unicode/norm"
 
 	"github.com/stardustdb/stardust"
@@ -30,9 +33,10 @@ const passphraseTries = 3
 
 // passphrase is a passphrase from a file, a variable or the terminal.
 type passphrase struct {
-	from string // the passphrase's source, for messages
-	text string // as it would be typed; empty if it cannot be decoded
-	raw  string // the bytes as they were saved, which an existing key may be made of
+	from string   // the passphrase's source, for messages
+	text string   // as it would be typed
+	raw  string   // the bytes as they were saved, which an existing key may be made of
+	wide []string // the other readings of a file with NUL bytes, which an existing key may be made of too
 }
 
 // passphraseFromFile returns the first line of a file.
@@ -47,9 +51,9 @@ func passphraseFromFile(file string) (passphrase, error) {
 // firstLine returns the passphrase in what a file holds or a command printed.
 func firstLine(from string, data []byte) (passphrase, error) {
 	raw, _, _ := strings.Cut(string(data), "\n")
-	p := passphrase{from: from, raw: strings.TrimSuffix(raw, "\r")}
-	if text, err := parse.Text(data); err == nil {
-		p.text = parse.Lines(string(text))[0]
+	p := passphrase{from: from, text: firstLineOf(parse.Text(data)), raw: strings.TrimSuffix(raw, "\r")}
+	if bytes.IndexByte(parse.Text(data), 0) >= 0 {
+		p.wide = wideReadings(data)
 	}
 	if p.raw == "" {
 		return p, fmt.Errorf("%s: its first line, the passphrase, is empty", from)
@@ -57,18 +61,35 @@ func firstLine(from string, data []byte) (passphrase, error) {
 	return p, nil
 }
 
+func firstLineOf(text []byte) string {
+	return parse.Lines(strings.TrimLeft(string(text), parse.ByteOrderMark))[0]
+}
+
+// wideReadings returns the first line of a file as UTF-16 without a mark, and as UTF-32. Stored keys were made from such files.
+func wideReadings(data []byte) (lines []string) {
+	for _, e := range []encoding.Encoding{
+		unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM), unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM),
+		utf32.UTF32(utf32.LittleEndian, utf32.IgnoreBOM), utf32.UTF32(utf32.BigEndian, utf32.IgnoreBOM),
+	} {
+		if text, err := e.NewDecoder().Bytes(data); err == nil && firstLineOf(text) != "" {
+			lines = append(lines, firstLineOf(text))
+		}
+	}
+	return lines
+}
+
 // passphraseOf returns a passphrase that was typed or put into a variable, perhaps by
 // $(cat FILE), which leaves the file's mark and carriage return.
 func passphraseOf(from, raw string) passphrase {
-	return passphrase{from, strings.TrimRight(strings.TrimLeft(raw, parse.ByteOrderMark), "\r\n"), raw}
+	return passphrase{from: from, text: strings.TrimRight(strings.TrimLeft(raw, parse.ByteOrderMark), "\r\n"), raw: raw}
 }
 
 // forNewKey returns the passphrase for making a new key. It refuses a passphrase that nobody could
 // type once its file is lost.
 func (p passphrase) forNewKey() (string, error) {
 	switch {
-	case !utf8.ValidString(p.text), strings.ContainsRune(p.text, 0), p.text == "" && !utf8.ValidString(p.raw):
-		return "", fmt.Errorf("%s: the passphrase is not text in UTF-8 or UTF-16, so typing it would not open the database; nothing was changed", p.from)
+	case strings.ContainsRune(p.text, utf8.RuneError), strings.ContainsRune(p.text, 0), p.wide != nil:
+		return "", fmt.Errorf("%s: the passphrase is not text in UTF-8, or in UTF-16 with a byte order mark, so typing it would not open the database; nothing was changed", p.from)
 	case p.text == "":
 		return "", fmt.Errorf("%s: the passphrase is empty; nothing was changed", p.from)
 	}
@@ -89,7 +110,7 @@ func ReadPassphrase(file string) (string, error) {
 func (p passphrase) spellings() []string {
 	text := cmp.Or(p.text, p.raw)
 	var all []string
-	for _, one := range []string{text, p.raw, cmp.Or(strings.TrimSpace(text), text), norm.NFC.String(text), norm.NFD.String(text), parse.ByteOrderMark + text} {
+	for _, one := range append([]string{text, p.raw, cmp.Or(strings.TrimSpace(text), text), norm.NFC.String(text), norm.NFD.String(text), parse.ByteOrderMark + text}, p.wide...) {
 		if !slices.Contains(all, one) {
 			all = append(all, one)
 		}
@@ -253,12 +274,11 @@ func readKeyFile(file string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	text, err := parse.Text(data)
-	lines := parse.Lines(string(text))
+	lines := parse.Lines(string(parse.Text(data)))
 	for i := range lines {
 		lines[i] = strings.TrimSpace(lines[i])
 	}
-	return strings.Join(lines, "\n") + "\n", ui.About(ui.Quote(file), err)
+	return strings.Join(lines, "\n") + "\n", nil
 }
 
 // ReadSecretLine reads the first line of a stream. For UTF-8 it does not wait for the stream's end.
@@ -273,6 +293,9 @@ func ReadSecretLine(from io.Reader) (string, error) {
 	if err != nil && (err != io.EOF || len(data) == 0) {
 		return "", err
 	}
-	text, err := parse.Text(data)
-	return parse.Lines(string(text))[0], err
+	line := firstLineOf(parse.Text(data))
+	if strings.ContainsRune(line, 0) {
+		return "", errors.New("the input is not text in UTF-8, or in UTF-16 with a byte order mark")
+	}
+	return line, nil
 }

@@ -12,7 +12,7 @@ func TestAKeyFileIsDecoded(t *testing.T) {
 }
 
 func TestAPipedPasswordIsDecoded(t *testing.T) {
-	for _, data := range []string{"a上", "a上\r\nmore", "\ufeffa上\r", "\xff\xfea\x00\x0a\x4e\r\x00\n\x00", "\x00a\x4e\x0a\x00\n"} {
+	for _, data := range []string{"a上", "a上\r\nmore", "\ufeffa上\r", "\xff\xfea\x00\x0a\x4e\r\x00\n\x00", "\xfe\xff\x00a\x4e\x0a\x00\n"} {
 		if got, err := ReadSecretLine(strings.NewReader(data)); got != "a上" || err != nil {
 			t.Errorf("%q is %q, %v", data, got, err)
 		}
