@@ -25,8 +25,8 @@ import (
 func TestFailuresOfALiveServiceRaiseTheShippedAlerts(t *testing.T) {
 	need.NoRace(t)
 	promtool := need.Program(t, need.Promtool)
-	s := newSite(t)
-	p := s.start("trap 'exit 0' TERM"+idle, "--live", "--consistent", "--metrics", "127.0.0.1:0", "--every", "20ms", "--gc-every", "50ms")
+	s := newService(t)
+	p := s.start("trap 'exit 0' TERM"+idle, "--live", "--metrics", "127.0.0.1:0", "--every", "20ms", "--gc-every", "50ms")
 	line, _ := p.stderr.ReadString('\n')
 	_, url, _ := strings.Cut(strings.TrimSpace(line), "metrics at ")
 	p.expect(t, "ready")
@@ -76,7 +76,7 @@ func TestFailuresOfALiveServiceRaiseTheShippedAlerts(t *testing.T) {
 func TestAConsistentReadGivesUpOnASuspendedHolder(t *testing.T) {
 	need.NoRace(t)
 	need.Long(t)
-	s := newSite(t)
+	s := newService(t)
 	p := s.start("trap 'exit 0' TERM"+idle, "--live", "--consistent")
 	p.expect(t, "ready")
 	db, tree, err := stardust.OpenTree(filepath.Join(s.dir, "db"), &stardust.Options{Shared: true})
@@ -102,7 +102,7 @@ func TestAConsistentReadGivesUpOnASuspendedHolder(t *testing.T) {
 
 func TestADirectoryBucketIsRefusedBeforeAnythingIsWritten(t *testing.T) {
 	need.NoRace(t)
-	s := newSite(t)
+	s := newService(t)
 	var methods sync.Map
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		methods.Store(r.Method, true)

@@ -114,6 +114,9 @@ func TestAReadOnlyServerFollowsItsBucket(t *testing.T) {
 	t.Setenv(envAccessKey, "access")
 	t.Setenv(envSecretKey, "secret")
 	bucket, replica := "file://"+t.TempDir(), filepath.Join(t.TempDir(), "replica")
+	if code := run(t.Context(), newEnv(), []string{"create", "--quiet", bucket}); code != ui.ExitOK {
+		t.Fatalf("create ended with %d", code)
+	}
 	writer := serveSocket(t, filepath.Join(t.TempDir(), "db"), "--upstream", bucket)
 	fetch(t, writer, "PUT", "/v1/files/early", "first")
 	if code := run(t.Context(), newEnv(), []string{"clone", "--quiet", "--lazy", bucket, replica}); code != ui.ExitOK {
@@ -154,6 +157,7 @@ func TestAReadOnlyServerOfAURLShowsLaterCommits(t *testing.T) {
 			t.Fatalf("%q: %s", args, stderr)
 		}
 	}
+	must("create", bucket)
 	must("mkdir", "db", "first", "--upstream", bucket)
 	reader := serveSocket(t, bucket, "--read-only")
 	for _, name := range []string{"second", "third"} {
@@ -175,6 +179,7 @@ func TestAReplicaSaysWhileItCannotFollowAndGoesOn(t *testing.T) {
 		}
 	}
 	bucket := "file://" + filepath.Join(dir, "bucket")
+	must("create", bucket)
 	must("mkdir", "db", "first", "--upstream", bucket)
 	must("clone", bucket, "replica")
 	reader := serveSocket(t, filepath.Join(dir, "replica"), "--read-only", "--upstream", bucket)

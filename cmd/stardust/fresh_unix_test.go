@@ -34,6 +34,7 @@ func TestAServerAsksItsBucketOnceForEachRequest(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s, bucket := newS3Site(t)
 			s.do("create", s.url)
+			s.do("mkdir", s.url, "data")
 			var requests atomic.Int64
 			counted := strings.Replace(s.url, bucket.Endpoint, kit.Proxy(t, bucket.Endpoint, func(*http.Request) { requests.Add(1) }), 1)
 			s.do("clone", counted, "db")

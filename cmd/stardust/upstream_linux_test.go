@@ -37,6 +37,7 @@ func TestEachOpenOnAMountSeesOtherMachinesWrites(t *testing.T) {
 	for name, flags := range map[string][]string{"writable": nil, "read-only": {"--read-only"}} {
 		t.Run(name, func(t *testing.T) {
 			s := newService(t)
+			s.do("mkdir", s.url, "d")
 			s.do("clone", s.url, "db")
 			kit.Must(t, os.Mkdir(filepath.Join(s.dir, "m"), 0o755))
 			p := start(t, s.dir, append([]string{"mount", "db", "m", "--upstream", s.url}, flags...)...)

@@ -17,6 +17,9 @@ func TestLinesOfEveryEncoding(t *testing.T) {
 	if got, err := Lines([]byte("# f\xfcr macOS\nIcon[\r]")); len(got) != 2 || got[1] != "Icon[\r]" || err != nil {
 		t.Errorf("%q, %v", got, err)
 	}
+	if _, err := Lines([]byte("a\x00\n\x00\xe4\x00")); err == nil || !strings.Contains(err.Error(), "byte order mark") {
+		t.Errorf("UTF-16 without its mark: %v", err)
+	}
 	if _, err := Lines([]byte("a\n\x7fELF\x00\x01\n")); err == nil || !strings.Contains(err.Error(), "line 2") {
 		t.Errorf("a program: %v", err)
 	}
