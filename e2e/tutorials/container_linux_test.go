@@ -23,6 +23,7 @@ func TestTheCommandLineOfTheDeploymentServesAsOneMachine(t *testing.T) {
 		t.Skip("builds the program")
 	}
 	f := newFleet(t)
+	f.run("stardust create " + f.url())
 	command, defaults := readContainerfile(t)
 	replicas, settings := readDeployment(t, f.endpoint)
 	startPod := func() *machine {
