@@ -326,10 +326,10 @@ func TestBadInputOfLiveDatabasesIsNamed(t *testing.T) {
 }
 
 // TestALiveDatabaseSaysWhichObjectIsMissing deletes another writer's pack while the
-// database is open. Writes stop, reads continue, and it recovers once the pack is restored.
+// database is open. Writes stop, stale reads continue, and it recovers once the pack is restored.
 func TestALiveDatabaseSaysWhichObjectIsMissing(t *testing.T) {
 	b := &badBucket{t: t, plain: newStore()}
-	one, two := openLive(t, b.plain, nil), openLive(t, b.plain, nil)
+	one, two := openLive(t, b.plain, nil), openLive(t, b.plain, &LiveOptions{StaleReads: true})
 	put(t, one.DB, "theirs", noise.Bytes(1, 2*defaultMaxEmbeddedPack))
 	pack := pathsUnder(t, b.plain, bucket.PackPrefix)[0]
 	data := b.read(pack)

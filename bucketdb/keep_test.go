@@ -339,7 +339,7 @@ func TestALiveDatabaseMayKeepLess(t *testing.T) {
 	if err := db.Close(); err != nil {
 		t.Fatal(err)
 	}
-	small = openLiveAt(t, store, path, nil)
+	small = openLiveAt(t, store, path, &LiveOptions{StaleReads: true})
 	store.away.Store(true)
 	missing := 0
 	for name, data := range want {

@@ -190,7 +190,7 @@ func TestAWriteIsPlannedAgainOnWhatOthersWrote(t *testing.T) {
 	one := openLive(t, store, nil)
 	r := put(t, one.DB, "file", []byte("first"))
 	var came []int64
-	two := openLive(t, store, &LiveOptions{Changed: func(revision int64) { came = append(came, revision) }})
+	two := openLive(t, store, &LiveOptions{StaleReads: true, Changed: func(revision int64) { came = append(came, revision) }})
 	theirs := put(t, one.DB, "file", []byte("second"))
 	// The second replica has not seen that write and expects the first revision.
 	digest := func(text string) stardust.Digest {

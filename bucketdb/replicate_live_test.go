@@ -118,7 +118,9 @@ func TestALiveServiceStartsWithoutContentAndItsHolderFetches(t *testing.T) {
 func TestAWorkerNeverTakesOverALiveFile(t *testing.T) {
 	store := newCreatedStore(t)
 	put(t, newLiveMachine(t, store).hold().worker(), "far", noise.Bytes(1, 1<<20))
-	m := newLiveMachine(t, store).hold()
+	m := newLiveMachine(t, store)
+	m.options.StaleReads = true
+	m.hold()
 	policy := &stardust.ForgetOptions{KeepLast: 100}
 	outliving := m.worker()
 	kit.Must(t, write(outliving, "near"), outliving.SetRetention(t.Context(), policy), m.end())
@@ -177,8 +179,9 @@ func TestALiveServiceStartsInAnOutageAndWritesAfterIt(t *testing.T) {
 			return errors.New("no route")
 		}
 		return nil
-	})).hold()
-	db := m.worker()
+	}))
+	m.options.StaleReads = true
+	db := m.hold().worker()
 	kit.Must(t, write(db, "before"))
 	down.Store(true)
 	if err := write(db, "during"); !errors.Is(err, stardust.StatusIO) {
@@ -402,13 +405,14 @@ func TestATransactionThatWritesNothingEndsItsLease(t *testing.T) {
 func TestEveryProcessOfAConsistentServiceSeesOtherMachinesWrites(t *testing.T) {
 	store := newCreatedStore(t)
 	other, m := newLiveMachine(t, store).hold().worker(), newLiveMachine(t, store)
-	m.options.Follow.Every = time.Hour
+	m.options.Follow.Every, m.options.StaleReads = time.Hour, true
 	readers := []*stardust.DB{m.hold().worker(), m.open(stardust.Options{ReadOnly: true})}
 	kit.Must(t, write(other, "first"))
 	if errOf(readers[0].Tree().Stat("first")) == nil {
-		t.Error("a plain read has asked the bucket")
+		t.Error("a stale read has asked the bucket")
 	}
 	kit.Must(t, m.end())
+	m.options.StaleReads = false
 	m.hold()
 	for i, db := range readers {
 		name := fmt.Sprint(i)
