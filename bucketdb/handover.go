@@ -26,6 +26,7 @@ import (
 //   - The head of the log has a [bucketformat.Claim]. A machine changes it by appending an empty batch, so the store decides
 //     every race.
 //   - A machine that can reach the bucket starts its service only while it holds the claim, and with all of the log's commits.
+//   - A new machine that has downloaded the database, or has seen another holder, does not start in an outage, even after a restart.
 //   - A holder gives the claim up only after its writes have ended and the bucket has them.
 //   - A holder loses the claim against its will only if it leaves a question unanswered for silenceLimit. It may be cut
 //     off and still write. Those writes are replayed later, since an outage must not stop a lone service.
@@ -64,7 +65,7 @@ type handover struct {
 // acquire takes the claim, after its holder has given it up or has stayed silent. It returns ErrReplaced if the holder
 // answers, unless mayRequest is true. waiting is called whenever it has to wait.
 //
-// A machine that may request waits out an outage while another has the claim.
+// A machine that may request waits out an outage while another has the claim, or may have.
 func (h *handover) acquire(ctx context.Context, mayRequest bool, waiting func()) error {
 	var seen bucketformat.Claim // the claim at the last read, if this machine had to wait
 	var since time.Time         // since when that was unchanged, and the bucket was reachable
@@ -74,15 +75,19 @@ func (h *handover) acquire(ctx context.Context, mayRequest bool, waiting func())
 			if !mayRequest && hasAnswered(seen, claim) && claim.Holder != h.record.id {
 				return claim, ErrReplaced
 			}
+			if mayRequest && h.record.isNew() && h.isOthers(claim) {
+				h.problem(h.record.save(stateJoining))
+			}
 			return h.nextClaim(claim, mayRequest, isSilent && claim == seen), nil
 		})
-		isOthers := claim.State != bucketformat.Unclaimed && claim.Holder != h.record.id
 		switch {
 		case err == nil && claim.State == bucketformat.Held && claim.Holder == h.record.id:
 			h.hasHeld = true
-			h.problem(h.record.save(false))
+			if h.record.isNew() { // so that a restart knows its own claim
+				h.problem(h.record.save(stateJoining))
+			}
 			return nil
-		case err != nil && !(isOutage(err) && isOthers && mayRequest):
+		case err != nil && !(isOutage(err) && mayRequest && (h.isOthers(claim) || h.record.state == stateJoining)):
 			return err
 		case err != nil:
 			since = time.Time{} // the holder may have had no chance to answer either
@@ -94,6 +99,10 @@ func (h *handover) acquire(ctx context.Context, mayRequest bool, waiting func())
 			return err
 		}
 	}
+}
+
+func (h *handover) isOthers(claim bucketformat.Claim) bool {
+	return claim.State != bucketformat.Unclaimed && claim.Holder != h.record.id
 }
 
 // hasAnswered reports whether a change of the claim shows that a machine runs the service.
@@ -225,16 +234,18 @@ func (w *claimWatch) look(ctx context.Context) error {
 	switch {
 	case isOwn && !w.hasHeld:
 		w.hasHeld = true
-		w.problem(w.record.save(w.isRequested.Load()))
 	case isOwn, w.isReplaced.Load():
 	case w.hasHeld:
 		err = ErrReplaced
 	default: // the service has started in an outage, and the holder may be long dead
 		err = w.acquire(ctx, false, func() {})
 	}
+	if w.hasHeld && w.record.isNew() {
+		w.problem(w.record.save(stateServing))
+	}
 	if errors.Is(err, ErrReplaced) {
 		w.isReplaced.Store(true)
-		w.problem(w.record.save(true))
+		w.problem(w.record.save(stateReplaced))
 		w.problem(fmt.Errorf("%w; the service is stopped at its next write, or once that machine commits", ErrReplaced))
 		err = w.fence(ctx)
 	}
@@ -243,12 +254,11 @@ func (w *claimWatch) look(ctx context.Context) error {
 
 // respond returns what a running machine makes of a claim. A request also makes it begin to hand the database over.
 func (w *claimWatch) respond(ctx context.Context, claim bucketformat.Claim) bucketformat.Claim {
-	isOthers := claim.State != bucketformat.Unclaimed && claim.Holder != w.record.id
-	if isOthers || claim.State == bucketformat.HandedOver || w.isReplaced.Load() {
+	if w.isOthers(claim) || claim.State == bucketformat.HandedOver || w.isReplaced.Load() {
 		return claim
 	}
 	if claim.State == bucketformat.Requested && !w.isRequested.Swap(true) {
-		w.problem(w.record.save(true))
+		w.problem(w.record.save(stateReplaced))
 		w.draining.Go(func() { w.drain(ctx) })
 	}
 	switch {

@@ -1,6 +1,7 @@
 package bucketdb
 
 import (
+	"cmp"
 	"crypto/rand"
 	"crypto/sha256"
 	"errors"
@@ -18,10 +19,18 @@ import (
 // serviceRecordSuffix is added to the name of a database file for its [serviceRecord].
 const serviceRecordSuffix = "-service"
 
-// replacedMark follows the token in the record of a machine that was replaced.
-const replacedMark = " replaced"
+// serviceState is what a machine knows of its own part in a handover. It follows the token in the record.
+type serviceState string
 
-// serviceRecord is a small file which says that [Replicate] has run a service on a database file. It lies beside that
+const (
+	stateUnsaved serviceState = "none"
+	// stateJoining is a new machine that has not started its service yet. Its file may lack the old machine's last writes.
+	stateJoining  serviceState = "joining"
+	stateServing  serviceState = "serving"
+	stateReplaced serviceState = "replaced"
+)
+
+// serviceRecord is a small file which keeps the state of [Replicate] on a database file across restarts. It lies beside that
 // file, since a replay replaces the file itself. It is not safe for concurrent use.
 type serviceRecord struct {
 	path  string
@@ -30,15 +39,16 @@ type serviceRecord struct {
 	// crashed knows its own claim, and a copy of the disk does not.
 	id bucketformat.MachineID
 
-	exists, isReplaced bool
+	state serviceState
 }
 
 // loadServiceRecord returns the record of a database file, or a new one that is not saved yet.
 func loadServiceRecord(file string) (*serviceRecord, error) {
-	r := &serviceRecord{path: file + serviceRecordSuffix, token: rand.Text()}
+	r := &serviceRecord{path: file + serviceRecordSuffix, token: rand.Text(), state: stateUnsaved}
 	text, err := os.ReadFile(r.path)
-	if r.exists = err == nil; r.exists {
-		r.token, r.isReplaced = strings.CutSuffix(strings.TrimSpace(string(text)), replacedMark)
+	if err == nil {
+		token, state, _ := strings.Cut(strings.TrimSpace(string(text)), " ")
+		r.token, r.state = token, cmp.Or(serviceState(state), stateServing) // a power failure may have left it empty
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
@@ -50,20 +60,19 @@ func loadServiceRecord(file string) (*serviceRecord, error) {
 }
 
 // save stores the record, if it is new or has changed.
-func (r *serviceRecord) save(isReplaced bool) error {
-	if r.exists && r.isReplaced == isReplaced {
+func (r *serviceRecord) save(state serviceState) error {
+	if r.state == state {
 		return nil
 	}
-	r.exists, r.isReplaced = true, isReplaced
-	text := r.token
-	if isReplaced {
-		text += replacedMark
-	}
-	if err := os.WriteFile(r.path, []byte(text+"\n"), 0o666); err != nil { //nolint:gosec // it is no secret, and the umask applies
+	r.state = state
+	if err := os.WriteFile(r.path, fmt.Appendln(nil, r.token, state), 0o666); err != nil { //nolint:gosec // it is no secret, and the umask applies
 		return err
 	}
 	return newfile.GiveToDirectory(r.path)
 }
+
+// isNew reports whether the machine has never started its service.
+func (r *serviceRecord) isNew() bool { return r.state == stateUnsaved || r.state == stateJoining }
 
 // explain adds to ErrReplaced how to start this machine all the same.
 func (r *serviceRecord) explain(err error) error {

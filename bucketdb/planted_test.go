@@ -113,8 +113,8 @@ func bugsOfHandover() []bug {
 	const ofHandovers, in = "TestSimulationOfHandovers", "handover.go"
 	return []bug{
 		{"a machine hands over before its last push", ofHandovers, in, "switch err := w.push(ctx); {", "switch err := ctx.Err(); {"},
-		{"a new machine starts without the last commits", ofHandovers, "replicate_start.go", "err != nil || !r.isKnownBehind || round == maxRounds", "true || round == maxRounds"},
-		{"a replaced machine takes the database back", ofHandovers, "replicate_start.go", "!h.record.exists || h.hasHeld", "true"},
+		{"a new machine starts without the last commits", ofHandovers, "replicate_start.go", "!r.isKnownBehind || round == maxRounds", "true || round == maxRounds"},
+		{"a replaced machine takes the database back", ofHandovers, "replicate_start.go", "h.record.isNew() || h.hasHeld", "true"},
 		{"a push drops the claim", ofHandovers, writing, "next.SetClaim(claim)", "_ = claim"},
 	}
 }

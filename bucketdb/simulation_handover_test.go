@@ -158,7 +158,10 @@ func (m *supervised) runOnce(ctx context.Context) error {
 	connect := func(context.Context, *stardust.DB, bool) (objectstore.Store, func() error, error) {
 		return store, func() error { return nil }, nil
 	}
-	options := &ReplicateOptions{Follow: FollowOptions{StopTimeout: 5 * time.Second}}
+	options := new(ReplicateOptions)
+	if m.mishap == killed || m.mishap == lostForGood { // a killed process does not spend time on its last push
+		options.Follow.StopTimeout = 5 * time.Second
+	}
 	return Replicate(ctx, m.path, connect, m.serve, options)
 }
 
@@ -266,6 +269,30 @@ func TestAReplacedMachineStartsOnlyOnceItsSuccessorHasStopped(t *testing.T) {
 		wait(20 * time.Second)
 		if old.numbersSince(stopped) == 0 {
 			t.Error("the old machine does not take the database back")
+		}
+	})
+}
+
+func TestANewMachineThatRestartsInAnOutageWaitsForTheLastWrites(t *testing.T) {
+	inRollout(t, func(t *testing.T, r *rollout, old *supervised) {
+		old.line.down.Store(true)
+		next := r.newMachine("new")
+		next.supervise()
+		wait(15 * time.Second) // it has the database, and has asked for the claim
+		next.line.down.Store(true)
+		next.stop()
+		next.supervise()
+		wait(5 * time.Minute)
+		if next.starts.Load() != 0 {
+			t.Fatal("the new machine has started on an outdated file")
+		}
+		old.line.down.Store(false)
+		next.line.down.Store(false)
+		wait(3 * time.Minute)
+		old.stop()
+		next.stop()
+		if last := r.issued[len(r.issued)-1]; last.machine != next || last.number != len(r.issued) {
+			t.Errorf("the %s machine has given out %d as the last of %d numbers", last.machine.name, last.number, len(r.issued))
 		}
 	})
 }

@@ -66,6 +66,22 @@ func TestAServerAsksItsBucketOnceForEachRequest(t *testing.T) {
 	}
 }
 
+func TestAShareLinkShowsOtherMachinesWrites(t *testing.T) {
+	s := newService(t)
+	s.do("mkdir", s.url, "out")
+	accounts := filepath.Join(s.dir, "accounts")
+	s.do("token", "add", accounts, "owner")
+	server := serveSocket(t, filepath.Join(s.dir, "db"), "--upstream", s.url, "--users", accounts)
+	_, address, _ := stardustCommand(t, s.dir, "share", accounts, "/out", "--server", "http://server")
+	link := strings.TrimSpace(strings.TrimPrefix(address, "http://server"))
+	for _, text := range []string{"price 100", "price 90"} {
+		s.putAt("/out/offer", text)
+		if code, got := fetch(t, server, "GET", link+"v1/files/offer", ""); got != text {
+			t.Errorf("after a write of %q, the link shows %d %q", text, code, got)
+		}
+	}
+}
+
 func TestOnlyAServerWithStaleReadsAnswersInAnOutage(t *testing.T) {
 	s, bucket := newS3Site(t)
 	s.do("create", s.url)

@@ -24,6 +24,11 @@ func (s *Site) serveLink(w http.ResponseWriter, r *http.Request, rest string) {
 		s.refuse(w, r, http.StatusNotFound, "", "this server has no links")
 		return
 	}
+	// Only a real link may cost a request to the bucket, and whether it has ended depends on the latest state too.
+	_, err := s.options.Accounts.CheckLink(text, s.options.Name, s.options.Now())
+	if err == nil && !strings.HasPrefix(path, "static/") && !s.catchUp(w, r) {
+		return
+	}
 	link := func(now time.Time) *grant.Grant { return s.linkGrant(text, now) }
 	g := link(s.options.Now())
 	if g == nil {
