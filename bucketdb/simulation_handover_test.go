@@ -129,6 +129,9 @@ func (m *supervised) supervise() {
 	work.Go(func() {
 		for ctx.Err() == nil && (m.mishap != lostForGood || !m.line.down.Load()) {
 			err := m.runOnce(ctx)
+			if err == nil && ctx.Err() == nil && m.mishap != killed && m.mishap != lostForGood {
+				m.t.Errorf("the service of the %s machine was stopped without an error, so no supervisor would restart it", m.name)
+			}
 			m.lastErr.Store(&err)
 			m.t.Logf("%s: %s has ended: %v", time.Now().Format(time.TimeOnly), m.name, err)
 			_ = clock.Sleep(ctx, 5*time.Second)
@@ -158,10 +161,7 @@ func (m *supervised) runOnce(ctx context.Context) error {
 	connect := func(context.Context, *stardust.DB, bool) (objectstore.Store, func() error, error) {
 		return store, func() error { return nil }, nil
 	}
-	options := new(ReplicateOptions)
-	if m.mishap == killed || m.mishap == lostForGood { // a killed process does not spend time on its last push
-		options.Follow.StopTimeout = 5 * time.Second
-	}
+	options := &ReplicateOptions{Follow: FollowOptions{StopTimeout: 15 * time.Second}}
 	return Replicate(ctx, m.path, connect, m.serve, options)
 }
 
@@ -301,7 +301,7 @@ func TestALoneServiceWaitsForNobody(t *testing.T) {
 	inRollout(t, func(t *testing.T, r *rollout, old *supervised) {
 		old.mishap = killed
 		old.requestsUntilMishap.Store(1)
-		wait(15 * time.Second)
+		wait(25 * time.Second)
 		if old.starts.Load() != 2 {
 			t.Error("a restart after a kill has waited for its own claim")
 		}
