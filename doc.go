@@ -1,8 +1,6 @@
-// Package stardust is an object database in one file: immutable payloads
-// addressed by their SHA-256, and a tree of files and directories that names
-// them. Payloads are cut into content-defined chunks that are stored once,
-// every write is an atomic commit with a revision, and every earlier version
-// stays readable.
+// Package stardust is a database for files. It keeps a tree of files and directories in a single file, with their
+// attributes and their history. Each write is an atomic, durable commit, equal content is stored once, and every earlier
+// version stays readable.
 //
 //	db, tree, err := stardust.OpenTree("notes.stardust", nil)
 //	if err != nil {
@@ -14,14 +12,10 @@
 //	}
 //	text, err := tree.ReadFile("/hello.txt")
 //
-// Each file can have attributes, which are named values as in JSON. [Tree.Find] searches them, and needs no
+// Each file can have [Attributes], which are named values as in JSON. [Tree.Find] searches them, and needs no
 // schema or declared index:
 //
-//	attributes, err := stardust.Parse([]byte(`{"owner": "ada", "year": 2026}`), stardust.JSON)
-//	if err != nil {
-//		return err
-//	}
-//	if _, err := tree.Patch("/hello.txt", attributes, nil); err != nil {
+//	if _, err := tree.Patch("/hello.txt", stardust.Attributes{"owner": "ada", "year": 2026}, nil); err != nil {
 //		return err
 //	}
 //	filter := stardust.Filter{"owner": "ada", "year": stardust.Filter{"$gte": 2020}}
@@ -29,53 +23,37 @@
 //		if err != nil {
 //			return err
 //		}
-//		fmt.Println(match.Path)
+//		fmt.Println(match.Path, match.Attributes.Map()["year"])
 //	}
 //
-// # Calls by task
+// # The three types to know
 //
-//   - Open a database: [OpenTree], with [Options.Shared] for several processes.
-//   - Write a file: [Tree.WriteFile], or [Tree.Put] from a reader.
-//   - Read a file: [Tree.ReadFile], [Tree.OpenFile], or [Tree.FS] for io/fs and net/http.
-//   - Inspect the tree: [Tree.Stat], [Tree.List], [Tree.Walk].
-//   - Organize the tree: [Tree.Mkdir], [Tree.Rename], [Tree.Delete].
-//   - Set attributes: [PutOptions.Attributes], [Tree.Patch].
-//   - Query attributes: [Tree.Find], [Tree.Count], [Tree.Facets].
-//   - Change several files at once: [Tree.Atomically].
-//   - Read the past: [DB.AsOf].
-//   - Undo, restore, branch and merge: [github.com/stardustdb/stardust/history].
-//   - Copy directories in and out: [Tree.Import], [Tree.Export].
-//   - Reclaim space: [DB.Forget] and [DB.Compact], or [DB.Maintain].
-//   - Back up and verify: [DB.Backup], [DB.Check].
+//   - A [DB] is an open database file. It has the calls that concern the whole file, such as backups and retention.
+//   - Its [Tree] reads and writes files. Most programs need little else.
+//   - A [Batch] is a transaction, which changes several files in one commit.
+//
+// All three may be used by many goroutines. Each lists its calls by task. Package
+// [github.com/stardustdb/stardust/history] undoes, restores, branches and merges, and package
+// [github.com/stardustdb/stardust/bucketdb] keeps a database in a bucket.
+//
+// # Words
+//
+//   - A node is a file or a directory, and its [Record] describes it. Its entity is a number that stays the same when the
+//     node is renamed.
+//   - A revision is the number of a [Commit]. A [Snapshot] reads the tree as it was at a revision.
+//   - A payload is a file's content, which is identified by its SHA-256 [Digest].
+//   - A [Document] is a JSON value that a call returns, such as a file's attributes.
+//
+// # Errors
+//
+// A failed call returns an [Error], whose [Status] says why it failed. errors.Is matches a status, such as
+// [StatusNotFound], and the errors of io/fs. A code, such as [CodeStaleRevision], tells errors of one status apart.
 //
 // # Caveats
 //
-//   - Deleting or replacing a file frees no space. Every version stays until it is forgotten.
-//   - Each write waits for the disk. Store many files in one [Batch], or from several goroutines.
-//   - Keep slow uploads out of transactions: other writers wait until Atomically returns.
-//     Store the content first with [Tree.Publish], and name it with [Batch.PutPublished].
-//   - An open database has a write-ahead log beside its file. Copy a database with Backup, or after Close.
-//   - Without Options.Shared, one process writes a file at a time. Others may read it meanwhile.
-//   - [Open] gives a database no tree unless its options enable the objects plugin.
-//   - [DB.Run] only groups commits for the history. It is not a transaction.
-//
-// # Main types
-//
-//   - A [DB] is an open database file.
-//   - A [Tree] is the API for its files, directories and payloads: a
-//     [Record] describes a file or directory, an [Upload] writes a payload and
-//     a [Reader] reads one.
-//   - [Objects] are the same operations with a [Document] wherever a Tree has
-//     Go values, as docs/reference/objects.md defines them. A [PluginStream] is
-//     their form of an upload or a reader. [Parse] makes a document from DUST or JSON.
-//   - A [Snapshot] reads the tree as it was at a revision; a [Transaction] is
-//     what one commit wrote.
-//   - An [Error] carries the [Status] that says why a call failed.
-//
-// Twelve operations have the same names in Tree and Objects: Get, Lookup,
-// Children, Path, Files, Manifest, Create, Update, Move, Remove, Upload and
-// Open. Go programs use the Tree, which adds what Go expects, such as Put, Walk
-// and FS; documents are for requests and results that travel as text.
-//
-// A DB, its Tree and its Objects may be used by many goroutines.
+//   - Deleting or replacing a file frees no space. Every version stays until [DB.Forget] or [Options.Maintain] drops it.
+//   - Each write waits for the disk. Store many files in one Batch, or from several goroutines.
+//   - An open database has a write-ahead log beside its file. Copy a database with [DB.Backup], or after Close.
+//   - Without [Options.Shared], one process writes a file at a time. Others may read it meanwhile.
+//   - Unlike OpenTree, [Open] gives a database no tree unless its options enable the objects plugin.
 package stardust

@@ -98,12 +98,12 @@ func ExampleTree_Import() {
 	}
 	defer db.Close()
 	from := fstest.MapFS{"docs/a.txt": {Data: []byte("A")}, "docs/b.txt": {Data: []byte("B")}} // or os.DirFS(dir)
-	report, err := db.Tree().Import(context.Background(), from, 0, nil)
+	report, err := db.Tree().Import(context.Background(), from, "/", nil)
 	if err != nil {
 		log.Fatal(err)
 	}
 	fmt.Println(report.Created, "created,", report.Failed, "failed")
-	for entry, err := range db.Tree().Walk(0) {
+	for entry, err := range db.Tree().Walk("/") {
 		if err != nil {
 			log.Fatal(err)
 		}
@@ -179,31 +179,6 @@ func ExampleObjects() {
 	// Output: <nil> 1 hello.txt 5
 }
 
-func ExampleDB_Call() {
-	path, remove := temporary()
-	defer remove()
-	db, err := stardust.Open(path, withObjects())
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer db.Close()
-	if _, err := db.Tree().Put("note", strings.NewReader("words"), nil); err != nil {
-		log.Fatal(err)
-	}
-	request, err := stardust.Parse([]byte(`parent 0 name note`), stardust.DUST)
-	if err != nil {
-		log.Fatal(err)
-	}
-	found, err := db.Call("objects", "lookup", request)
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer found.Close()
-	var record stardust.Record
-	fmt.Println(found.Decode(&record), record.Name, record.Size)
-	// Output: <nil> note 5
-}
-
 func ExampleParse() {
 	nodes, err := stardust.Parse([]byte(`[{name notes} {name drafts under 1}]`), stardust.DUST)
 	if err != nil {
@@ -233,27 +208,6 @@ func ExampleParse_error() {
 	_, err := stardust.Parse([]byte("plugins {\n  objects\n}"), stardust.DUST)
 	fmt.Println(err)
 	// Output: parse: invalid_argument: DUST text: line 3, column 1: expected a value for the key "objects", found }
-}
-
-func ExampleDocument_Root() {
-	record, err := stardust.Parse([]byte(`{entity 1 name hello.txt size 14}`), stardust.DUST)
-	if err != nil {
-		fmt.Println(err)
-		return
-	}
-	defer record.Close()
-	root, err := record.Root()
-	if err != nil {
-		fmt.Println(err)
-		return
-	}
-	for name, value := range root.Members() {
-		fmt.Println(name, "is", value.Kind(), value)
-	}
-	// Output:
-	// entity is an integer 1
-	// name is a string hello.txt
-	// size is an integer 14
 }
 
 func ExampleDocument_Decode() {
@@ -303,17 +257,13 @@ func ExampleTree_Put() {
 func ExampleTree_Find() {
 	_, tree, remove := notes()
 	defer remove()
-	for path, text := range map[string]string{
-		"/bill.pdf":   `{"owner": "ada", "year": 2026}`,
-		"/lease.pdf":  `{"owner": "ada", "year": 2021}`,
-		"/letter.pdf": `{"owner": "ada", "year": 2019}`,
-		"/offer.pdf":  `{"owner": "bob", "year": 2024}`,
+	for path, attributes := range map[string]stardust.Attributes{
+		"/bill.pdf":   {"owner": "ada", "year": 2026},
+		"/lease.pdf":  {"owner": "ada", "year": 2021},
+		"/letter.pdf": {"owner": "ada", "year": 2019},
+		"/offer.pdf":  {"owner": "bob", "year": 2024},
 	} {
-		attributes, err := stardust.Parse([]byte(text), stardust.JSON)
-		if err != nil {
-			log.Fatal(err)
-		}
-		_, err = tree.WriteFile(path, []byte("A document"), &stardust.PutOptions{Attributes: attributes})
+		_, err := tree.WriteFile(path, []byte("A document"), &stardust.PutOptions{Attributes: attributes})
 		if err != nil {
 			log.Fatal(err)
 		}
@@ -337,22 +287,17 @@ func ExampleTree_Patch() {
 	_, tree, remove := notes()
 	defer remove()
 
-	for _, text := range []string{`{"owner": "ada", "draft": true}`, `{"draft": null}`} { // null removes
-		patch, err := stardust.Parse([]byte(text), stardust.JSON)
-		if err != nil {
-			log.Fatal(err)
-		}
+	for _, patch := range []stardust.Attributes{{"owner": "ada", "draft": true}, {"draft": nil}} { // nil removes
 		all, err := tree.Patch("/todo.txt", patch, nil)
 		if err != nil {
 			log.Fatal(err)
 		}
-		var attributes map[string]any
-		err = all.Decode(&attributes)
-		fmt.Println(attributes["owner"], attributes["draft"], err)
+		attributes := all.Map()
+		fmt.Println(attributes["owner"], attributes["draft"])
 	}
 	// Output:
-	// ada true <nil>
-	// ada <nil> <nil>
+	// ada true
+	// ada <nil>
 }
 
 func ExampleTree_Facets() {
@@ -470,7 +415,7 @@ func ExampleTree_Export() {
 	directory, removeDirectory := temporary()
 	defer removeDirectory()
 
-	if _, err := tree.Export(context.Background(), 0, directory, nil); err != nil {
+	if _, err := tree.Export(context.Background(), "/", directory, nil); err != nil {
 		log.Fatal(err)
 	}
 	text, err := os.ReadFile(filepath.Join(directory, "todo.txt"))

@@ -4,9 +4,10 @@ import (
 	"iter"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/base/dust"
 	"github.com/stardustdb/stardust/internal/base/parse"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/db/query"
-	"github.com/stardustdb/stardust/internal/inside"
 )
 
 // Filter is a set of conditions on attributes, in the style of MongoDB. A node matches if all of them hold.
@@ -95,33 +96,33 @@ func (m Match) Cursor() string { return m.cursor.String() }
 // if the revision of After has been forgotten. At damage it yields StatusEvaluationFailed with a Match that has only
 // the path, and continues.
 func (v Tree) Find(path string, filter Filter, options *FindOptions) iter.Seq2[Match, error] {
-	return allMatches(func() (*search, error) { return inside.Of(v).Search(path, filter, options) })
+	return allMatches(func() (*core.Search, error) { return v.core().Search(path, filter, query.Options(orZero(options))) })
 }
 
 // Find is like [Tree.Find], on the tree as the batch sees it when the iteration begins. The commit conflicts if
 // another writer has changed anything at or beneath path. If an earlier edit has moved a node to another directory,
 // it conflicts with any change of the tree.
 func (b *Batch) Find(path string, filter Filter, options *FindOptions) iter.Seq2[Match, error] {
-	return allMatches(func() (*search, error) { return inside.Of(b).Search(path, filter, options) })
+	return allMatches(func() (*core.Search, error) { return b.core().Search(path, filter, query.Options(orZero(options))) })
 }
 
 // Count returns how many nodes [Tree.Find] would yield without a limit, which is much faster than finding them. It
 // ignores OrderBy and Limit, and takes only the revision from After. It has the errors of Find, and fails at damage.
 func (v Tree) Count(path string, filter Filter, options *FindOptions) (int64, error) {
-	s, err := inside.Of(v).Search(path, filter, options)
+	s, err := v.core().Search(path, filter, query.Options(orZero(options)))
 	if err != nil {
 		return 0, err
 	}
-	return s.Count(v.context())
+	return s.Count(v.core().Context())
 }
 
 // Count is like [Tree.Count], on the tree as the batch sees it. It conflicts as [Batch.Find] does.
 func (b *Batch) Count(path string, filter Filter, options *FindOptions) (int64, error) {
-	s, err := inside.Of(b).Search(path, filter, options)
+	s, err := b.core().Search(path, filter, query.Options(orZero(options)))
 	if err != nil {
 		return 0, err
 	}
-	return s.Count(b.tree.context())
+	return s.Count(b.core().Tree().Context())
 }
 
 // MaxFacets is the largest number of values that [Tree.Facets] returns.
@@ -141,24 +142,24 @@ type Facet struct {
 // [FindOptions.Limit] is the largest number of values. Zero means [MaxFacets], and a larger limit is refused. Facets
 // has the errors of Count.
 func (v Tree) Facets(attribute, path string, filter Filter, options *FindOptions) ([]Facet, error) {
-	s, err := inside.Of(v).Search(path, filter, options)
+	s, err := v.core().Search(path, filter, query.Options(orZero(options)))
 	if err != nil {
 		return nil, err
 	}
-	return s.Facets(v.context(), attribute)
+	return newFacets(s.Facets(v.core().Context(), attribute))
 }
 
 // Facets is like [Tree.Facets], on the tree as the batch sees it. It conflicts as [Batch.Find] does.
 func (b *Batch) Facets(attribute, path string, filter Filter, options *FindOptions) ([]Facet, error) {
-	s, err := inside.Of(b).Search(path, filter, options)
+	s, err := b.core().Search(path, filter, query.Options(orZero(options)))
 	if err != nil {
 		return nil, err
 	}
-	return s.Facets(b.tree.context(), attribute)
+	return newFacets(s.Facets(b.core().Tree().Context(), attribute))
 }
 
 // allMatches begins a search for each iteration, and yields all that its pages have.
-func allMatches(begin func() (*search, error)) iter.Seq2[Match, error] {
+func allMatches(begin func() (*core.Search, error)) iter.Seq2[Match, error] {
 	return func(yield func(Match, error) bool) {
 		s, err := begin()
 		if err != nil {
@@ -167,7 +168,29 @@ func allMatches(begin func() (*search, error)) iter.Seq2[Match, error] {
 		}
 		defer s.Close()
 		for more := true; more && !s.Done(); {
-			more = s.NextPage(yield)
+			more = s.NextPage(func(found *query.Match, err error) bool { return yield(newMatch(found), err) })
 		}
 	}
+}
+
+func newMatch(found *query.Match) Match {
+	m := Match{Path: found.Path, Modified: found.Modified}
+	if found.Damage == nil && found.Path != "" {
+		m.Record, m.cursor = newRecord(&found.Node), found.Cursor
+	}
+	if found.Attributes.Kind() == dust.Object {
+		m.Attributes = newDocument(found.Attributes)
+	}
+	return m
+}
+
+func newFacets(found []core.Facet, err error) ([]Facet, error) {
+	if err != nil {
+		return nil, err
+	}
+	facets := make([]Facet, len(found))
+	for i, f := range found {
+		facets[i] = Facet(f)
+	}
+	return facets, nil
 }

@@ -2,12 +2,16 @@ package apitest
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"strings"
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/nodes"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -99,7 +103,7 @@ func TestAttributesGoWithTheirNode(t *testing.T) {
 	if _, err := f.db.Patch(f.empty, parse(t, `{color red size {w 1 h 2}}`), 0); err != nil {
 		t.Fatal(err)
 	}
-	got, err := f.db.Attributes(f.empty)
+	got, err := nodes.LatestAttributes(f.db, f.empty)
 	want := `{"color":"red","size":{"w":1,"h":2},"stardust/object/name":"empty","stardust/object/parent":0}`
 	if text, _ := got.JSON(); err != nil || string(text) != want {
 		t.Errorf("%s, %v, want %s", text, err, want)
@@ -107,7 +111,7 @@ func TestAttributesGoWithTheirNode(t *testing.T) {
 	if err := f.objects.Remove(f.empty, 0); err != nil {
 		t.Fatal(err)
 	}
-	_, err = f.db.Attributes(f.empty)
+	_, err = nodes.LatestAttributes(f.db, f.empty)
 	wantStatus(t, "attributes of a removed node", err, stardust.StatusNotFound, "")
 	wantClean(t, f.db)
 }
@@ -123,7 +127,7 @@ func TestAttributesHaveALimit(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	now, err := db.Attributes(1)
+	now, err := nodes.LatestAttributes(db, 1)
 	if err != nil || now.String() != after.String() {
 		t.Errorf("Attributes differs from what Patch returned: %v", err)
 	}
@@ -154,7 +158,7 @@ func TestAttributesHaveALimit(t *testing.T) {
 	if err := db.Objects().Remove(1, 0); err != nil {
 		t.Errorf("remove: %v", err)
 	}
-	for _, err := range db.Transactions(0) {
+	for _, err := range db.Tree().Commits(0) {
 		if err != nil {
 			t.Error(err)
 		}
@@ -181,7 +185,7 @@ func TestEachRevisionHasItsAttributesAmongMany(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		attributes, err := then.Tree().Attributes(record.Entity)
+		attributes, err := nodes.Attributes(then.Tree(), record.Entity)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -189,6 +193,43 @@ func TestEachRevisionHasItsAttributesAmongMany(t *testing.T) {
 		want := fmt.Sprintf(`{"a":%d,"ab":%d,"b":0,"stardust/`, i, i/7)
 		if err != nil || !strings.HasPrefix(strings.Join(strings.Fields(string(got)), ""), want) {
 			t.Errorf("version %d has %s (%v), want %s…", i, got, err, want)
+		}
+	}
+}
+
+func TestAttributesAreGivenAsGoValuesAndReadAsAMap(t *testing.T) {
+	tree := open(t).Tree()
+	type labels struct {
+		Owner string `json:"owner"`
+	}
+	_, err := tree.WriteFile("/a", nil, &stardust.PutOptions{Attributes: stardust.Attributes{"size": int64(math.MaxInt64), "draft": true}})
+	kit.Must(t, err, errorOf(tree.Patch("/a", labels{"ada"}, nil)), errorOf(tree.Patch("/a", stardust.Attributes(nil), nil)))
+	kit.Must(t, errorOf(tree.Atomically(func(b *stardust.Batch) error { return b.Patch("/a", stardust.Attributes{"draft": nil}, nil) })))
+	all, err := tree.Attributes("/a")
+	kit.Must(t, err)
+	got := all.Map()
+	if _, isDraft := got["draft"]; isDraft || got["owner"] != "ada" || got["size"] != json.Number("9223372036854775807") {
+		t.Errorf("the attributes are %v", got)
+	}
+
+	for _, bad := range []any{[]int{1}, "text", stardust.Attributes{"n": math.NaN()}, stardust.Attributes{"stardust/object/name": "b"}} {
+		_, errPut := tree.WriteFile("/a", []byte("new"), &stardust.PutOptions{Attributes: bad})
+		_, errPatch := tree.Patch("/a", bad, nil)
+		if statusOf(errPut) != stardust.StatusInvalidArgument || statusOf(errPatch) != stardust.StatusInvalidArgument {
+			t.Errorf("%v: %v, and %v", bad, errPut, errPatch)
+		}
+	}
+}
+
+func TestAPatchInABatchChecksItsExpectedEntity(t *testing.T) {
+	tree := open(t).Tree()
+	file, err := tree.WriteFile("/a", nil, nil)
+	kit.Must(t, err)
+	for entity, want := range map[int64]string{file.Entity + 1: stardust.CodeStaleRevision, file.Entity: ""} {
+		b := tree.NewBatch(nil)
+		_ = b.Patch("/a", stardust.Attributes{}, &stardust.PatchOptions{ExpectedRevision: file.Revision, ExpectedEntity: entity})
+		if _, err := b.Commit(); codeOf(err) != want || (err == nil) != (want == "") {
+			t.Errorf("expecting entity %d: %v", entity, err)
 		}
 	}
 }

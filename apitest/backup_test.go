@@ -70,7 +70,7 @@ func TestBackupsNeverTouchWhatIsThere(t *testing.T) {
 
 	canceled := filepath.Join(dir, "canceled")
 	ctx, cancel := context.WithCancel(t.Context())
-	err := db.Backup(ctx, canceled, &stardust.BackupOptions{Progress: func(stardust.BackupProgress) { cancel() }})
+	err := db.Backup(ctx, canceled, &stardust.BackupOptions{Progress: func(stardust.ScanProgress) { cancel() }})
 	if !errors.Is(err, stardust.StatusCanceled) {
 		t.Errorf("a canceled backup: %v", err)
 	}
@@ -84,7 +84,7 @@ func TestBackupsNeverTouchWhatIsThere(t *testing.T) {
 	}
 
 	late := filepath.Join(dir, "late") // the copy is complete when this one fails
-	err = db.Backup(t.Context(), late, &stardust.BackupOptions{Progress: func(stardust.BackupProgress) { _ = os.Mkdir(late, 0o777) }})
+	err = db.Backup(t.Context(), late, &stardust.BackupOptions{Progress: func(stardust.ScanProgress) { _ = os.Mkdir(late, 0o777) }})
 	if !errors.Is(err, stardust.StatusConflict) {
 		t.Errorf("to a name that is taken meanwhile: %v", err)
 	}
@@ -94,7 +94,7 @@ func TestBackupsNeverTouchWhatIsThere(t *testing.T) {
 	// backup that was killed.
 	twice := filepath.Join(dir, "twice")
 	var once sync.Once
-	err = db.Backup(t.Context(), twice, &stardust.BackupOptions{Progress: func(stardust.BackupProgress) {
+	err = db.Backup(t.Context(), twice, &stardust.BackupOptions{Progress: func(stardust.ScanProgress) {
 		once.Do(func() {
 			if err := db.Backup(t.Context(), twice, nil); codeOf(err) != stardust.CodeInUse {
 				t.Errorf("a second backup: %v", err)
@@ -179,7 +179,7 @@ func TestABackupUnderLoadIsWhole(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		want, got := childrenJSON(t, then.Objects()), childrenJSON(t, copied.Objects())
+		want, got := childrenJSON(t, stardust.Objects(then.Tree())), childrenJSON(t, copied.Objects())
 		if want != got {
 			t.Errorf("the copy of revision %d differs", last.Revision())
 		}

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/documents"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -39,7 +41,7 @@ func TestCallRunsEveryOperationByName(t *testing.T) {
 		},
 		{"remove", `{entity 6 expectedRevision 11}`, `null`},
 	} {
-		got, err := f.db.Call(stardust.PluginObjects, c.operation, parse(t, c.request))
+		got, err := documents.Call(f.db.Objects(), documents.PluginObjects, c.operation, parse(t, c.request))
 		if err != nil {
 			t.Errorf("%s %s: %v", c.operation, c.request, err)
 			continue
@@ -56,7 +58,7 @@ func quoteIfNumber(s string) string { return `"` + s + `"` }
 func TestStreamOpensStreamsByName(t *testing.T) {
 	db := openFast(t, withObjects())
 	for _, request := range []*stardust.Document{nil, parse(t, `{}`)} {
-		upload, err := db.Stream(stardust.PluginObjects, "upload", request)
+		upload, err := documents.Stream(db.Objects(), documents.PluginObjects, "upload", request)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -68,7 +70,7 @@ func TestStreamOpensStreamsByName(t *testing.T) {
 		}
 		upload.Close()
 	}
-	reader, err := db.Stream(stardust.PluginObjects, "open", parse(t, fmt.Sprintf(`{digest %q}`, digestOf([]byte("Hello")))))
+	reader, err := documents.Stream(db.Objects(), documents.PluginObjects, "open", parse(t, fmt.Sprintf(`{digest %q}`, digestOf([]byte("Hello")))))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -112,7 +114,7 @@ func TestMalformedCallsNameTheMember(t *testing.T) {
 		{"objects", "move", `{entity 2 parent 0 name x expectedRevision 0 replace 1}`, "replace"},
 		{"objects", "remove", `{entity 2 expectedRevision true}`, "expectedRevision"},
 	} {
-		_, err := f.db.Call(c.plugin, c.operation, parse(t, c.request))
+		_, err := documents.Call(f.db.Objects(), c.plugin, c.operation, parse(t, c.request))
 		if !errors.Is(err, stardust.StatusInvalidArgument) || !strings.Contains(err.Error(), c.names) {
 			t.Errorf("%s.%s %s: %v, want invalid_argument that names %s", c.plugin, c.operation, c.request, err, c.names)
 		}
@@ -125,7 +127,7 @@ func TestMalformedCallsNameTheMember(t *testing.T) {
 		{"objects", "open", `{digest 5}`, "digest"},
 		{"objects", "open", `[]`, "array"},
 	} {
-		_, err := f.db.Stream(c.plugin, c.operation, parse(t, c.request))
+		_, err := documents.Stream(f.db.Objects(), c.plugin, c.operation, parse(t, c.request))
 		if !errors.Is(err, stardust.StatusInvalidArgument) || !strings.Contains(err.Error(), c.names) {
 			t.Errorf("stream %s.%s %s: %v, want invalid_argument that names %s", c.plugin, c.operation, c.request, err, c.names)
 		}
@@ -133,7 +135,7 @@ func TestMalformedCallsNameTheMember(t *testing.T) {
 	closed := parse(t, `{entity 1}`)
 	closed.Close()
 	for _, request := range []*stardust.Document{nil, closed} {
-		if _, err := f.db.Call("objects", "get", request); !errors.Is(err, stardust.StatusClosed) {
+		if _, err := documents.Call(f.db.Objects(), "objects", "get", request); !errors.Is(err, stardust.StatusClosed) {
 			t.Errorf("a closed request: %v", err)
 		}
 	}
@@ -198,25 +200,25 @@ func TestUnavailableAndClosedComeFirst(t *testing.T) {
 		reads = map[string]error{
 			"get": first(o.Get(0)), "lookup": first(o.Lookup(0, "")), "children": first(o.Children(-1)),
 			"path": first(o.Path(-1)), "files": first(o.Files("x")), "manifest": first(o.Manifest("x")),
-			"open": first(o.Open("x")), "history": first(o.History(0)),
+			"open":     first(o.Open("x")),
 			"Tree.Get": first(tree.Get(0)), "Tree.Lookup": first(tree.Lookup(-1, "/")), "Tree.Children": children,
-			"Tree.Path": first(tree.Path(-1)), "Tree.History": first(tree.History(0)), "Tree.Resolve": first(tree.Resolve("..")),
-			"stream open": first(db.Stream("objects", "open", unfit)),
+			"Tree.Path": first(tree.Path(-1)), "Tree.History": first(nodes.History(tree, 0)), "Tree.Resolve": first(nodes.Resolve(tree, "..")),
+			"stream open": first(documents.Stream(db.Objects(), "objects", "open", unfit)),
 		}
 		writes = map[string]error{
 			"create": first(o.Create(parse(t, `5`))), "update": first(o.Update(0, "x", -1)),
 			"move": first(o.Move(0, -1, "/", -1, false)), "remove": o.Remove(0, -1), "upload": first(o.Upload()),
 			"Tree.Create": first(tree.Create()), "Tree.Update": first(tree.Update(0, stardust.Digest{}, -1)),
 			"Tree.Move": first(tree.Move(0, -1, "/", -1, false)), "Tree.Remove": tree.Remove(0, -1),
-			"Tree.Put": first(tree.Put("/", nil, nil)), "stream upload": first(db.Stream("objects", "upload", unfit)),
+			"Tree.Put": first(tree.Put("/", nil, nil)), "stream upload": first(documents.Stream(db.Objects(), "objects", "upload", unfit)),
 		}
 		for _, operation := range []string{"get", "lookup", "children", "path", "files", "manifest", "none"} {
-			reads["call "+operation] = first(db.Call("objects", operation, unfit))
+			reads["call "+operation] = first(documents.Call(db.Objects(), "objects", operation, unfit))
 		}
 		for _, operation := range []string{"create", "update", "move", "remove"} {
-			writes["call "+operation] = first(db.Call("objects", operation, unfit))
+			writes["call "+operation] = first(documents.Call(db.Objects(), "objects", operation, unfit))
 		}
-		reads["call of no plugin"] = first(db.Call("tables", "get", unfit))
+		reads["call of no plugin"] = first(documents.Call(db.Objects(), "tables", "get", unfit))
 		return reads, writes
 	}
 	check := func(what string, errs map[string]error, want stardust.Status) {
@@ -253,7 +255,7 @@ func TestCallTakesOptionalMembersAsZero(t *testing.T) {
 		{"move", `{entity 1 parent 0 name b}`, `"name":"b"`},
 		{"remove", `{entity 1}`, "null"},
 	} {
-		result, err := db.Call("objects", c.operation, parse(t, c.request))
+		result, err := documents.Call(db.Objects(), "objects", c.operation, parse(t, c.request))
 		got := fmt.Sprint(err)
 		if err == nil {
 			text, _ := result.MarshalJSON()

@@ -32,7 +32,7 @@ func TestSnapshotsEndWithTheirDatabase(t *testing.T) {
 	if err := db.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := snapshot.Objects().Get(1); !errors.Is(err, stardust.StatusClosed) {
+	if _, err := stardust.Objects(snapshot.Tree()).Get(1); !errors.Is(err, stardust.StatusClosed) {
 		t.Errorf("Get: %v", err)
 	}
 	if _, err := stream.Read(make([]byte, 1)); !errors.Is(err, stardust.StatusClosed) {
@@ -117,7 +117,7 @@ func TestAnImportIntoADirectoryThatGoesAway(t *testing.T) {
 	}
 	done := make(chan outcome)
 	go func() {
-		report, err := toItsEnd(db.Tree().Import(t.Context(), g, target.Entity, nil))
+		report, err := toItsEnd(db.Tree().Import(t.Context(), g, target.Name, nil))
 		done <- outcome{report, err}
 	}()
 	<-g.listing
@@ -146,7 +146,7 @@ func TestCloseEndsLongCalls(t *testing.T) {
 	var once sync.Once
 	done := make(chan error)
 	go func() {
-		_, err := db.Tree().Import(context.Background(), g, 0, &stardust.ImportOptions{
+		_, err := db.Tree().Import(context.Background(), g, "/", &stardust.ImportOptions{
 			Progress: func(p stardust.Progress) {
 				if p.Bytes > 10<<20 {
 					once.Do(func() { close(reading) })
@@ -208,7 +208,7 @@ func TestCloseDuringHeavyUse(t *testing.T) {
 			})
 			work(func(int) error { _, err := download(db, digest); return err })
 			work(func(int) error {
-				for _, err := range db.Tree().Walk(0) {
+				for _, err := range db.Tree().Walk("/") {
 					if err != nil {
 						return err
 					}
@@ -241,7 +241,7 @@ func TestASecondCheckWaitsAsLongAsItsContext(t *testing.T) {
 	db := open(t)
 	upload(t, db, []byte("payload"))
 	ctx, cancel := context.WithCancel(t.Context())
-	_, err := db.Check(t.Context(), &stardust.CheckOptions{Progress: func(stardust.CheckProgress) {
+	_, err := db.Check(t.Context(), &stardust.CheckOptions{Progress: func(stardust.ScanProgress) {
 		cancel()
 		if _, err := db.Check(ctx, nil); !errors.Is(err, stardust.StatusCanceled) {
 			t.Errorf("the second check: %v", err)

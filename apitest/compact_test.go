@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 )
@@ -193,7 +194,7 @@ func compactShortens(t *testing.T, path string) {
 		db := openAt(t, path, withObjects())
 		upload(t, db, []byte{byte(i)})
 		for name, want := range map[string]string{"a.txt": "hello\n", "d/b.txt": "again\n"} {
-			record, err := db.Tree().Resolve(name)
+			record, err := nodes.Resolve(db.Tree(), name)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -204,11 +205,11 @@ func compactShortens(t *testing.T, path string) {
 				t.Error(err)
 			}
 		}
-		record, err := db.Tree().Resolve("a.txt")
+		record, err := nodes.Resolve(db.Tree(), "a.txt")
 		if err != nil {
 			t.Fatal(err)
 		}
-		file, err := db.Tree().FileAttributes(record.Entity)
+		file, err := nodes.FileAttributes(db.Tree(), record.Entity)
 		if want := time.Date(2026, 12, 2, 10, 15, 30, 123456789, time.UTC); file.Mode != 0o640 || !file.ModTime.Equal(want) || err != nil {
 			t.Errorf("attributes %+v, %v", file, err)
 		}
@@ -239,7 +240,7 @@ func TestASmallFileTakesLittleSpace(t *testing.T) {
 	}
 	path := filepath.Join(need.FastDir(t), "db")
 	db := openAt(t, path, withObjects())
-	_, err := db.Tree().Import(t.Context(), source, 0, nil)
+	_, err := db.Tree().Import(t.Context(), source, "/", nil)
 	if err := errors.Join(err, db.Close()); err != nil {
 		t.Fatal(err)
 	}
@@ -274,7 +275,7 @@ func TestAnInterruptedCompactionDoesNotHideThatANameStays(t *testing.T) {
 			t.Errorf("beside the reader: %+v, %v", report, err)
 		}
 	}
-	_, err := openAt(t, path, readOnly).Check(t.Context(), &stardust.CheckOptions{Progress: func(stardust.CheckProgress) { once.Do(duringRead) }})
+	_, err := openAt(t, path, readOnly).Check(t.Context(), &stardust.CheckOptions{Progress: func(stardust.ScanProgress) { once.Do(duringRead) }})
 	if err != nil {
 		t.Fatal(err)
 	}

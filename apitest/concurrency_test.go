@@ -110,7 +110,7 @@ func TestRacingMovesNeverMakeALoop(t *testing.T) {
 			t.Fatal(err)
 		}
 		reached := 0
-		for _, err := range db.Tree().Walk(0) {
+		for _, err := range db.Tree().Walk("/") {
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -189,11 +189,11 @@ func TestEverythingAtOnce(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		first, err := countNodes(snapshot.Objects())
+		first, err := countNodes(stardust.Objects(snapshot.Tree()))
 		if err != nil {
 			return err
 		}
-		second, err := countNodes(snapshot.Objects())
+		second, err := countNodes(stardust.Objects(snapshot.Tree()))
 		if err == nil && first != second {
 			err = fmt.Errorf("a snapshot showed %d nodes, then %d", first, second)
 		}
@@ -241,7 +241,7 @@ func TestEverythingAtOnce(t *testing.T) {
 		return err
 	})
 	worker(7, 20, func(int) error {
-		for _, err := range db.Transactions(0) {
+		for _, err := range db.Tree().Commits(0) {
 			if err != nil {
 				return err
 			}
@@ -263,7 +263,7 @@ func TestEverythingAtOnce(t *testing.T) {
 }
 
 func countNodes(objects stardust.Objects) (n int, err error) {
-	for _, err := range objects.Tree().Walk(0) {
+	for _, err := range stardust.Tree(objects).Walk("/") {
 		if err != nil {
 			return 0, err
 		}
@@ -374,7 +374,7 @@ func TestOtherProcess(t *testing.T) {
 	}
 	defer db.Close()
 	for range 8 { // each reads all that was written meanwhile
-		for entry, err := range db.Tree().Walk(0) {
+		for entry, err := range db.Tree().Walk("/") {
 			if err != nil {
 				fmt.Println("reader:", err)
 				return

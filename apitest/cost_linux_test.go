@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/core"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/storage/container"
 	"github.com/stardustdb/stardust/internal/testing/access"
 	"github.com/stardustdb/stardust/internal/testing/kit"
@@ -73,7 +75,7 @@ func TestASmallJobDoesNotReadTheWholeDatabase(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			for _, err = range tree.Compare(then.Tree(), "") {
+			for _, err = range nodes.Compare(tree, then.Tree(), "") {
 			}
 			return err
 		}},
@@ -83,7 +85,7 @@ func TestASmallJobDoesNotReadTheWholeDatabase(t *testing.T) {
 			return errors.Join(errInfo, errSeries)
 		}},
 		{"du", 3 * walk / 2, func(tree stardust.Tree) error {
-			_, _, err := tree.Usage(0)
+			_, _, err := core.Tree(tree).Usage(0)
 			return err
 		}},
 	} {
@@ -148,7 +150,7 @@ func upkeepAmong(t *testing.T, files int) map[string]work {
 	for i, caller := range []*stardust.DB{holder, holder, guest} { // the first pass checks all tables
 		who := []string{"", "the holder's", "a guest's"}[i]
 		minutes.Store(int64(70 + 10*i))
-		costs[who+" pass"] = workOf(t, func() { kit.Must(t, caller.Expire(t.Context(), nil)) })
+		costs[who+" pass"] = workOf(t, func() { kit.Must(t, (*core.DB)(caller).Expire(t.Context(), nil)) })
 		costs[who+" erase"] = workOf(t, func() {
 			report, err := caller.Erase(t.Context(), fmt.Sprint("/files/", i), &stardust.EraseOptions{NoCompact: true})
 			if err != nil || report.Bytes == 0 || len(report.Stays) != 1 || report.Stays[0].Reason != stardust.StayUncompacted {

@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"math"
 	"reflect"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -59,8 +58,6 @@ func TestDocumentConvertsToBothFormats(t *testing.T) {
 		"JSON":        {d.JSON, fileRecord},
 		"DUST":        {d.DUST, asDUST},
 		"Indent":      {d.Indent, indented},
-		"Encode JSON": {func() ([]byte, error) { return d.Encode(stardust.JSON) }, fileRecord},
-		"Encode DUST": {func() ([]byte, error) { return d.Encode(stardust.DUST) }, asDUST},
 		"MarshalJSON": {d.MarshalJSON, fileRecord},
 		"MarshalText": {d.MarshalText, asDUST},
 		"String":      {func() ([]byte, error) { return []byte(d.String()), nil }, asDUST},
@@ -97,10 +94,8 @@ func methods(d *stardust.Document) map[string]error {
 	_, errs["JSON"] = d.JSON()
 	_, errs["Indent"] = d.Indent()
 	_, errs["DUST"] = d.DUST()
-	_, errs["Encode"] = d.Encode(stardust.JSON)
 	_, errs["MarshalJSON"] = d.MarshalJSON()
 	_, errs["MarshalText"] = d.MarshalText()
-	_, errs["Root"] = d.Root()
 	var v any
 	errs["Decode"] = d.Decode(&v)
 	return errs
@@ -172,129 +167,6 @@ func TestDocumentIsSafeForConcurrentUse(t *testing.T) {
 		})
 	}
 	wait.Wait()
-}
-
-func TestEncodeRefusesAnUnknownFormat(t *testing.T) {
-	d := mustParse(t, `{}`, stardust.DUST)
-	if _, err := d.Encode(stardust.Format(9)); !errors.Is(err, stardust.StatusInvalidArgument) || !strings.Contains(err.Error(), "format 9") {
-		t.Errorf("got %v", err)
-	}
-}
-
-// A program can walk a document, and the values remain valid after Close.
-func TestDocumentCanBeWalked(t *testing.T) {
-	d := mustParse(t, `{n null b true i -5 x 1.50 big 1e400 s word list [1 two {}]}`, stardust.DUST)
-	root, err := d.Root()
-	if err != nil {
-		t.Fatal(err)
-	}
-	_ = d.Close()
-
-	kinds := map[string]stardust.ValueKind{}
-	var names []string
-	for name, v := range root.Members() {
-		names = append(names, name)
-		kinds[name] = v.Kind()
-	}
-	if want := []string{"n", "b", "i", "x", "big", "s", "list"}; !slices.Equal(names, want) {
-		t.Errorf("the members are %v, want %v", names, want)
-	}
-	want := map[string]stardust.ValueKind{
-		"n": stardust.ValueNull, "b": stardust.ValueBool, "i": stardust.ValueInt, "x": stardust.ValueNumber,
-		"big": stardust.ValueNumber, "s": stardust.ValueString, "list": stardust.ValueArray,
-	}
-	if !reflect.DeepEqual(kinds, want) || root.Kind() != stardust.ValueObject || root.Len() != len(want) {
-		t.Errorf("the kinds are %v in %v of %d", kinds, root.Kind(), root.Len())
-	}
-
-	member := func(name string) stardust.Value {
-		v, ok := root.Member(name)
-		if !ok {
-			t.Errorf("there is no member %s", name)
-		}
-		return v
-	}
-	if b, ok := member("b").Bool(); !b || !ok {
-		t.Errorf("b is %v, %v", b, ok)
-	}
-	if i, ok := member("i").Int64(); i != -5 || !ok {
-		t.Errorf("i is %v, %v", i, ok)
-	}
-	if f, ok := member("x").Float64(); f != 1.5 || !ok {
-		t.Errorf("x is %v, %v", f, ok)
-	}
-	if n, ok := member("x").Number(); n != "1.50" || !ok {
-		t.Errorf("x is %v, %v", n, ok)
-	}
-	if f, ok := member("big").Float64(); ok {
-		t.Errorf("big is %v, which no float64 holds", f)
-	}
-	if s, ok := member("s").Text(); s != "word" || !ok {
-		t.Errorf("s is %v, %v", s, ok)
-	}
-
-	list := member("list")
-	var items []string
-	for v := range list.Items() {
-		items = append(items, v.String())
-	}
-	if want := []string{"1", "two", "{}"}; !slices.Equal(items, want) || list.Len() != 3 {
-		t.Errorf("the items are %v of %d, want %v", items, list.Len(), want)
-	}
-	if v, ok := list.Index(1); !ok || v.String() != "two" {
-		t.Errorf("item 1 is %v, %v", v, ok)
-	}
-	if text, err := json.Marshal(map[string]any{"v": list}); err != nil || string(text) != `{"v":[1,"two",{}]}` {
-		t.Errorf("as JSON: %s, %v", text, err)
-	}
-	if text, err := list.MarshalText(); err != nil || string(text) != `[1 two {}]` {
-		t.Errorf("as text: %s, %v", text, err)
-	}
-}
-
-// Accessing a value as the wrong kind fails and never panics.
-func TestValuesRefuseWhatTheyAreNot(t *testing.T) {
-	for _, text := range []string{`null`, `true`, `1`, `1.5`, `word`, `[]`, `{}`} {
-		v, err := mustParse(t, text, stardust.DUST).Root()
-		if err != nil {
-			t.Fatal(err)
-		}
-		oks := 0
-		for _, ok := range []bool{second(v.Bool()), second(v.Int64()), second(v.Text()), second(v.Member("a")), second(v.Index(0)), second(v.Index(-1))} {
-			if ok {
-				oks++
-			}
-		}
-		if want := map[string]int{"true": 1, "1": 1, "word": 1}[text]; oks != want {
-			t.Errorf("%s answers %d questions, want %d", text, oks, want)
-		}
-		if v.Len() != 0 {
-			t.Errorf("%s has length %d", text, v.Len())
-		}
-		for range v.Items() {
-			t.Errorf("%s has items", text)
-		}
-		for range v.Members() {
-			t.Errorf("%s has members", text)
-		}
-		if isNumber := text == "1" || text == "1.5"; second(v.Float64()) != isNumber || second(v.Number()) != isNumber {
-			t.Errorf("%s: wrong about being a number", text)
-		}
-	}
-}
-
-func second[T any](_ T, ok bool) bool { return ok }
-
-func TestValueKindsHaveNames(t *testing.T) {
-	for kind, want := range map[stardust.ValueKind]string{
-		stardust.ValueNull: "null", stardust.ValueBool: "a boolean", stardust.ValueInt: "an integer",
-		stardust.ValueNumber: "a number", stardust.ValueString: "a string", stardust.ValueArray: "an array",
-		stardust.ValueObject: "an object", stardust.ValueObject + 1: "kind 7", -1: "kind -1", 256: "kind 256",
-	} {
-		if kind.String() != want {
-			t.Errorf("kind %d is %q, want %q", int(kind), kind.String(), want)
-		}
-	}
 }
 
 type decodedRecord struct {
@@ -428,6 +300,15 @@ func TestParseReadsTheRequestsOfTheSpec(t *testing.T) {
 	} {
 		if got, err := mustParse(t, text, stardust.DUST).JSON(); err != nil || string(got) != want {
 			t.Errorf("%s is %s, %v; want %s", text, got, err, want)
+		}
+	}
+}
+
+func TestABadDigestInJSONIsAnInvalidArgument(t *testing.T) {
+	for _, text := range []string{`"xyz"`, `12`, `{"#md5":"00"}`, `{"#sha256":"00"}`} {
+		err := json.Unmarshal([]byte(text), new(stardust.Digest))
+		if statusOf(err) != stardust.StatusInvalidArgument || !errors.Is(err, stardust.StatusInvalidArgument) {
+			t.Errorf("%s: %v", text, err)
 		}
 	}
 }

@@ -15,6 +15,8 @@ import (
 	"testing/fstest"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/documents"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
@@ -167,8 +169,8 @@ func refusals() []refusalCase {
 
 		{"open: malformed digest", bad, func(f *fixture) error { return stream(f.objects.Open("12")) }},
 		{"open: not published", missing, func(f *fixture) error { return stream(f.objects.Open(unknown)) }},
-		{"history: the root", bad, func(f *fixture) error { return document(f.objects.History(0)) }},
-		{"history: never a node", missing, func(f *fixture) error { return document(f.objects.History(999)) }},
+		{"history: the root", bad, func(f *fixture) error { return errorOf(nodes.History(f.db.Tree(), 0)) }},
+		{"history: never a node", missing, func(f *fixture) error { return errorOf(nodes.History(f.db.Tree(), 999)) }},
 	}
 }
 
@@ -212,15 +214,14 @@ func everyCall(f *fixture) map[string]func() error {
 		"files":    func() error { return document(o.Files(d)) },
 		"manifest": func() error { return document(o.Manifest(d)) },
 		"open":     func() error { return stream(o.Open(d)) },
-		"history":  func() error { return document(o.History(f.file)) },
 		"list": func() error {
-			for _, err := range o.Tree().Children(0) {
+			for _, err := range stardust.Tree(o).Children(0) {
 				return err
 			}
 			return nil
 		},
 		"walk": func() error {
-			for _, err := range o.Tree().Walk(0) {
+			for _, err := range stardust.Tree(o).Walk("/") {
 				return err
 			}
 			return nil
@@ -231,11 +232,11 @@ func everyCall(f *fixture) map[string]func() error {
 		"remove": func() error { return o.Remove(f.empty, 0) },
 		"upload": func() error { return stream(o.Upload()) },
 		"import": func() error {
-			_, err := o.Tree().Import(context.Background(), o.Tree().FS(), 0, nil)
+			_, err := stardust.Tree(o).Import(context.Background(), stardust.Tree(o).FS(), "/", nil)
 			return err
 		},
 		"export": func() error {
-			_, err := o.Tree().Export(context.Background(), 0, f.t.TempDir(), nil)
+			_, err := stardust.Tree(o).Export(context.Background(), "/", f.t.TempDir(), nil)
 			return err
 		},
 	}
@@ -315,7 +316,7 @@ func TestSnapshotsAndReadOnlyDatabasesRefuseWrites(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f.objects = snapshot.Objects()
+	f.objects = stardust.Objects(snapshot.Tree())
 	calls := everyCall(f)
 	for _, name := range []string{"create", "update", "move", "remove", "upload", "import"} {
 		if err := calls[name](); !errors.Is(err, stardust.StatusUnavailable) || codeOf(err) != stardust.CodeReadOnly {
@@ -410,7 +411,7 @@ func TestUnderAFileNamesBothNodes(t *testing.T) {
 
 func TestAMissingPluginNamesTheGoOption(t *testing.T) {
 	db := openInRole(t, filepath.Join(t.TempDir(), "db"), &stardust.Options{})
-	_, resolve := db.Tree().Resolve("a")
+	_, resolve := nodes.Resolve(db.Tree(), "a")
 	_, patch := db.Patch(1, parse(t, `{stardust/object/digest {#sha256 "`+digestOf(nil).String()+`"}}`), 0)
 	for _, err := range []error{resolve, patch} {
 		if err == nil || !strings.Contains(err.Error(), "Options.Plugins.Objects") {
@@ -422,7 +423,7 @@ func TestAMissingPluginNamesTheGoOption(t *testing.T) {
 func TestAFailedResolveReturnsNoRecord(t *testing.T) {
 	db := open(t)
 	create(t, db, `[{name a}]`)
-	if r, err := db.Tree().Resolve("a/missing"); statusOf(err) != stardust.StatusNotFound || r != (stardust.Record{}) {
+	if r, err := nodes.Resolve(db.Tree(), "a/missing"); statusOf(err) != stardust.StatusNotFound || r != (stardust.Record{}) {
 		t.Errorf("got %+v, %v; want the zero record and not_found", r, err)
 	}
 }
@@ -444,7 +445,7 @@ func TestZeroAndNilValuesReturnErrors(t *testing.T) {
 	ctx := t.Context()
 	first := func(_ any, err error) error { return err }
 	for name, objects := range map[string]stardust.Objects{
-		"zero Objects": {}, "nil DB": db.Objects(), "nil Snapshot": snapshot.Objects(),
+		"zero Objects": {}, "nil DB": db.Objects(), "nil Snapshot": stardust.Objects(snapshot.Tree()),
 	} {
 		for call, err := range map[string]error{
 			"Get":      first(objects.Get(1)),
@@ -459,23 +460,23 @@ func TestZeroAndNilValuesReturnErrors(t *testing.T) {
 			"Remove":   objects.Remove(1, 0),
 			"Upload":   first(objects.Upload()),
 			"Open":     first(objects.Open(strings.Repeat("0", 64))),
-			"Resolve":  first(objects.Tree().Resolve("/a")),
-			"History":  first(objects.History(1)),
-			"Call":     first(objects.Call("get", parse(t, `{entity 1}`))),
-			"Import":   first(objects.Tree().Import(ctx, fstest.MapFS{}, 0, nil)),
-			"Export":   first(objects.Tree().Export(ctx, 0, filepath.Join(t.TempDir(), "x"), nil)),
-			"FS":       first(objects.Tree().FS().Open(".")),
+			"Resolve":  first(nodes.Resolve(stardust.Tree(objects), "/a")),
+			"History":  first(nodes.History(stardust.Tree(objects), 1)),
+			"Call":     first(documents.Call(objects, "objects", "get", parse(t, `{entity 1}`))),
+			"Import":   first(stardust.Tree(objects).Import(ctx, fstest.MapFS{}, "/", nil)),
+			"Export":   first(stardust.Tree(objects).Export(ctx, "/", filepath.Join(t.TempDir(), "x"), nil)),
+			"FS":       first(stardust.Tree(objects).FS().Open(".")),
 		} {
 			if !errors.Is(err, stardust.StatusClosed) {
 				t.Errorf("%s: %s: %v", name, call, err)
 			}
 		}
-		for _, err := range objects.Tree().Children(0) {
+		for _, err := range stardust.Tree(objects).Children(0) {
 			if !errors.Is(err, stardust.StatusClosed) {
 				t.Errorf("%s: List: %v", name, err)
 			}
 		}
-		for _, err := range objects.Tree().Walk(0) {
+		for _, err := range stardust.Tree(objects).Walk("/") {
 			if !errors.Is(err, stardust.StatusClosed) {
 				t.Errorf("%s: Walk: %v", name, err)
 			}
@@ -507,7 +508,7 @@ func TestZeroAndNilValuesReturnErrors(t *testing.T) {
 		"Check":      first(db.Check(ctx, nil)),
 		"Backup":     db.Backup(ctx, "x", nil),
 		"HoldWrites": first(db.HoldWrites(ctx)),
-		"Attributes": first(db.Attributes(1)),
+		"Attributes": first(nodes.LatestAttributes(db, 1)),
 		"Patch":      first(db.Patch(1, parse(t, `{a 1}`), 0)),
 		"Parse":      first(stardust.ParseOptions(document)),
 		"Decode":     document.Decode(new(any)),
@@ -517,7 +518,7 @@ func TestZeroAndNilValuesReturnErrors(t *testing.T) {
 			t.Errorf("nil: %s: %v", call, err)
 		}
 	}
-	for _, err := range db.Transactions(0) {
+	for _, err := range db.Tree().Commits(0) {
 		if !errors.Is(err, stardust.StatusClosed) {
 			t.Errorf("nil: Transactions: %v", err)
 		}
@@ -578,3 +579,5 @@ func TestDamageOfAPageIsNamed(t *testing.T) {
 		t.Errorf("%d pages were come across", named)
 	}
 }
+
+func errorOf[T any](_ T, err error) error { return err }

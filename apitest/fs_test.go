@@ -19,6 +19,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/system"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 )
@@ -32,7 +33,7 @@ func TestFSPassesTheStandardSuite(t *testing.T) {
 		"dir/deeper/c.txt": {Data: []byte("see")},
 		"dir/ü ñ":          {Data: []byte("unicode")},
 	}
-	report, err := db.Tree().Import(context.Background(), from, 0, nil)
+	report, err := db.Tree().Import(context.Background(), from, "/", nil)
 	if err != nil || report.Failed != 0 || report.Created != 5 {
 		t.Fatalf("import: %+v, %v", report, err)
 	}
@@ -51,7 +52,7 @@ func TestFSPassesTheStandardSuite(t *testing.T) {
 func TestHTTPServesRangesOfTheFS(t *testing.T) {
 	db := open(t)
 	data := noise.Bytes(2, 5<<20)
-	_, err := db.Tree().Import(context.Background(), fstest.MapFS{"big": {Data: data}}, 0, nil)
+	_, err := db.Tree().Import(context.Background(), fstest.MapFS{"big": {Data: data}}, "/", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -76,7 +77,7 @@ func TestHTTPServesRangesOfTheFS(t *testing.T) {
 func TestImportTakesUpWhereItStopped(t *testing.T) {
 	db := open(t)
 	from := fstest.MapFS{"d/a": {Data: []byte("one")}, "d/b": {Data: []byte("two")}, "c": {Data: []byte("three")}}
-	first, err := db.Tree().Import(context.Background(), from, 0, nil)
+	first, err := db.Tree().Import(context.Background(), from, "/", nil)
 	if err != nil || first.Created != 3 || first.Directories != 1 {
 		t.Fatalf("%+v, %v", first, err)
 	}
@@ -86,11 +87,11 @@ func TestImportTakesUpWhereItStopped(t *testing.T) {
 	}
 	from["d/b"] = &fstest.MapFile{Data: []byte("changed")}
 	from["e"] = &fstest.MapFile{Data: []byte("one")}
-	second, err := db.Tree().Import(context.Background(), from, 0, nil)
+	second, err := db.Tree().Import(context.Background(), from, "/", nil)
 	if err != nil || second.Created != 1 || second.Updated != 1 || second.Unchanged != 2 {
 		t.Fatalf("%+v, %v", second, err)
 	}
-	a, err := db.Tree().Resolve("d/a")
+	a, err := nodes.Resolve(db.Tree(), "d/a")
 	if err != nil || a.Revision > before.Revision() {
 		t.Errorf("an unchanged file has a new revision: %+v, %v", a, err)
 	}
@@ -111,14 +112,14 @@ func TestImportReportsWhatItCannotTakeAndGoesOn(t *testing.T) {
 	}
 	db := open(t)
 	// A file system that cannot read links.
-	report, err := toItsEnd(db.Tree().Import(context.Background(), struct{ fs.FS }{os.DirFS(dir)}, 0, nil))
+	report, err := toItsEnd(db.Tree().Import(context.Background(), struct{ fs.FS }{os.DirFS(dir)}, "/", nil))
 	if err != nil {
 		t.Fatal(err)
 	}
 	if report.Created != 1 || report.Failed != 1 || report.Skipped != 1 || len(report.Problems) != 2 {
 		t.Errorf("%+v", report)
 	}
-	if _, err := db.Tree().Resolve("link"); err == nil {
+	if _, err := nodes.Resolve(db.Tree(), "link"); err == nil {
 		t.Error("a symbolic link was imported")
 	}
 }
@@ -140,11 +141,11 @@ func TestExportWritesTheTreeAndResumes(t *testing.T) {
 		"empty":   {Data: nil},
 		"d/other": {Data: []byte("x")},
 	}
-	if _, err := db.Tree().Import(context.Background(), writable(from, "d", "d/e"), 0, nil); err != nil {
+	if _, err := db.Tree().Import(context.Background(), writable(from, "d", "d/e"), "/", nil); err != nil {
 		t.Fatal(err)
 	}
 	dir := filepath.Join(t.TempDir(), "new", "target")
-	report, err := db.Tree().Export(context.Background(), 0, dir, nil)
+	report, err := db.Tree().Export(context.Background(), "/", dir, nil)
 	if err != nil || report.Created != 4 || report.Failed != 0 {
 		t.Fatalf("%+v, %v", report, err)
 	}
@@ -157,11 +158,11 @@ func TestExportWritesTheTreeAndResumes(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "d/a"), []byte("mine"), 0o666); err != nil {
 		t.Fatal(err)
 	}
-	again, err := toItsEnd(db.Tree().Export(context.Background(), 0, dir, nil))
+	again, err := toItsEnd(db.Tree().Export(context.Background(), "/", dir, nil))
 	if err != nil || again.Unchanged != 3 || again.Failed != 1 {
 		t.Errorf("a changed file was overwritten, or others not left alone: %+v, %v", again, err)
 	}
-	replaced, err := db.Tree().Export(context.Background(), 0, dir, &stardust.ExportOptions{Replace: true})
+	replaced, err := db.Tree().Export(context.Background(), "/", dir, &stardust.ExportOptions{Replace: true})
 	if err != nil || replaced.Updated != 1 {
 		t.Errorf("%+v, %v", replaced, err)
 	}
@@ -171,7 +172,7 @@ func TestExportNeverLeavesItsDirectory(t *testing.T) {
 	need.Ask(t, need.Symlinks)
 	db := open(t)
 	from := fstest.MapFS{"d/a": {Data: []byte("payload")}, "f": {Data: []byte("payload")}}
-	if _, err := db.Tree().Import(context.Background(), writable(from, "d"), 0, nil); err != nil {
+	if _, err := db.Tree().Import(context.Background(), writable(from, "d"), "/", nil); err != nil {
 		t.Fatal(err)
 	}
 	outside, dir := t.TempDir(), t.TempDir()
@@ -196,12 +197,12 @@ func TestExportNeverLeavesItsDirectory(t *testing.T) {
 			t.Error("a file was written through a symbolic link")
 		}
 	}
-	report, err := toItsEnd(db.Tree().Export(context.Background(), 0, dir, nil))
+	report, err := toItsEnd(db.Tree().Export(context.Background(), "/", dir, nil))
 	safe(report, err, 3, 0, 0)
 	// The link to a file is replaced, that to a directory only with Delete; their targets remain.
-	report, err = toItsEnd(db.Tree().Export(context.Background(), 0, dir, &stardust.ExportOptions{Replace: true}))
+	report, err = toItsEnd(db.Tree().Export(context.Background(), "/", dir, &stardust.ExportOptions{Replace: true}))
 	safe(report, err, 2, 0, 1)
-	report, err = db.Tree().Export(context.Background(), 0, dir, &stardust.ExportOptions{Delete: true})
+	report, err = db.Tree().Export(context.Background(), "/", dir, &stardust.ExportOptions{Delete: true})
 	safe(report, err, 0, 1, 0)
 }
 
@@ -232,7 +233,7 @@ func TestTenThousandLevelsOfDirectories(t *testing.T) {
 		t.Fatalf("%d names, %v", len(names), err)
 	}
 	steps := 0
-	for _, err := range db.Tree().Walk(0) {
+	for _, err := range db.Tree().Walk("/") {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -242,7 +243,7 @@ func TestTenThousandLevelsOfDirectories(t *testing.T) {
 		t.Errorf("walked %d steps", steps)
 	}
 	dir := t.TempDir()
-	report, err := db.Tree().Export(context.Background(), 0, dir, nil)
+	report, err := db.Tree().Export(context.Background(), "/", dir, nil)
 	if err != nil || report.Directories != 10_000 {
 		t.Errorf("export: %+v, %v", report, err)
 	}
@@ -291,7 +292,7 @@ func TestFilesOfACloudAreReadOrCountedAsFailed(t *testing.T) {
 		"cloud":         {Mode: fs.ModeDir | fs.ModeIrregular | 0o755},
 		"cloud/letter":  {Mode: fs.ModeIrregular | 0o644, Data: []byte("text")},
 		"cloud/offline": {Mode: fs.ModeIrregular | 0o644, Data: []byte("far away")},
-	}}, 0, nil))
+	}}, "/", nil))
 	if err != nil || report.Failed != 1 || report.Skipped != 0 {
 		t.Errorf("%+v, %v", report, err)
 	}
@@ -361,7 +362,7 @@ func TestExportReportsNamesThatTheTargetRefuses(t *testing.T) {
 	create(t, db, fmt.Sprintf(`[{name %[1]s digest {#sha256 "%[2]v"}} {name %[1]sd} {name f under 2 digest {#sha256 "%[2]v"}}
 		{name good digest {#sha256 "%[2]v"}} {name "back\\slash" digest {#sha256 "%[2]v"}}]`, long, digest))
 	dir := t.TempDir()
-	report, err := toItsEnd(db.Tree().Export(t.Context(), 0, dir, nil))
+	report, err := toItsEnd(db.Tree().Export(t.Context(), "/", dir, nil))
 	refused := int64(3)
 	if system.Windows { // and the name with a backslash
 		refused++
@@ -373,7 +374,7 @@ func TestExportReportsNamesThatTheTargetRefuses(t *testing.T) {
 		t.Errorf("%q, %v", data, err)
 	}
 	target := filepath.Join(dir, "missing")
-	if _, err := db.Tree().Export(t.Context(), 999, target, nil); !errors.Is(err, stardust.StatusNotFound) {
+	if _, err := db.Tree().Export(t.Context(), "/missing", target, nil); !errors.Is(err, stardust.StatusNotFound) {
 		t.Errorf("an entity that does not exist: %v", err)
 	}
 	if _, err := os.Lstat(target); !errors.Is(err, fs.ErrNotExist) {

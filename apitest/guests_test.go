@@ -10,6 +10,8 @@ import (
 	"testing/fstest"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/core"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -23,7 +25,7 @@ func asGuest() *stardust.Options {
 func (x *expiring) host() (guest *stardust.DB, stop func(context.Context)) {
 	x.Helper()
 	need.NotOnWindows(x.T, need.NoGuests)
-	stop, err := x.db.AcceptGuests()
+	stop, err := (*core.DB)(x.db).AcceptGuests()
 	x.must(err)
 	return openAt(x.T, x.path, asGuest()), stop
 }
@@ -48,7 +50,7 @@ func TestGuestsAndTheirHolderTakeTurns(t *testing.T) {
 	}
 	work.Wait()
 	for i := range 10 {
-		r, err := x.db.Tree().Resolve(fmt.Sprint(i))
+		r, err := nodes.Resolve(x.db.Tree(), fmt.Sprint(i))
 		x.must(err)
 		if got, err := download(guest, r.Digest); err != nil || len(got) != i*60_000 {
 			t.Errorf("file %d has %d bytes, %v", i, len(got), err)
@@ -68,9 +70,9 @@ func TestAGuestsImportIsTheSameRun(t *testing.T) {
 	guest, _ := x.host()
 	var runs []*stardust.Run
 	for _, db := range []*stardust.DB{guest, open(t)} {
-		report, err := db.Tree().Import(t.Context(), files, 0, nil)
+		report, err := db.Tree().Import(t.Context(), files, "/", nil)
 		x.must(err)
-		for tx, err := range db.Transactions(report.Revision - 1) {
+		for tx, err := range db.Tree().Commits(report.Revision - 1) {
 			x.must(err)
 			runs = append(runs, tx.Run())
 		}

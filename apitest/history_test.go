@@ -18,6 +18,9 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/core"
+	"github.com/stardustdb/stardust/internal/history/reads"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -44,7 +47,7 @@ func TestTransactionsPageWithoutGapsOrRepeats(t *testing.T) {
 			}
 		}
 		var got []int64
-		for transaction, err := range db.Transactions(from) {
+		for transaction, err := range db.Tree().Commits(from) {
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -118,8 +121,8 @@ func TestACommitNamesItsOwnAuthorAlone(t *testing.T) {
 		t.Errorf("a write that changed nothing made a commit: %v", err)
 	}
 	check := func(forgotten bool) {
-		for tx, err := range db.Transactions(0) {
-			name, failed := db.RevisionAuthor(tx.ID)
+		for tx, err := range db.Tree().Commits(0) {
+			name, failed := (*core.DB)(db).RevisionAuthor(tx.ID)
 			if err != nil || failed != nil || name != tx.Author() || name != want[tx.ID] && (!forgotten || name != "") {
 				t.Errorf("revision %d is by %q and %q, want %q: %v, %v", tx.ID, name, tx.Author(), want[tx.ID], err, failed)
 			}
@@ -133,7 +136,7 @@ func TestACommitNamesItsOwnAuthorAlone(t *testing.T) {
 }
 
 // historiesBeneath adds the versions of every path that ever existed under the given one.
-func historiesBeneath(t *testing.T, h stardust.PathHistory, base string, into map[string][]stardust.PathVersion) {
+func historiesBeneath(t *testing.T, h nodes.PathHistory, base string, into map[string][]nodes.PathVersion) {
 	t.Helper()
 	last := ""
 	for child, err := range h.Children("") {
@@ -149,14 +152,14 @@ func historiesBeneath(t *testing.T, h stardust.PathHistory, base string, into ma
 // comparePathHistories checks the histories of all paths against the tree at each revision.
 func comparePathHistories(t *testing.T, db *stardust.DB) {
 	t.Helper()
-	top, err := db.Tree().PathHistory(0, "")
+	top, err := nodes.HistoryOfPath(db.Tree(), 0, "")
 	if err != nil {
 		t.Fatal(err)
 	}
-	histories := make(map[string][]stardust.PathVersion)
+	histories := make(map[string][]nodes.PathVersion)
 	historiesBeneath(t, top, "", histories)
-	shown := make(map[stardust.PathVersion]bool)
-	for transaction, err := range db.Transactions(0) {
+	shown := make(map[nodes.PathVersion]bool)
+	for transaction, err := range db.Tree().Commits(0) {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -169,7 +172,7 @@ func comparePathHistories(t *testing.T, db *stardust.DB) {
 			t.Fatal(err)
 		}
 		got, want := map[string]stardust.Record{"": {Kind: stardust.KindDirectory}}, map[string]stardust.Record{}
-		for entry, err := range then.Tree().Walk(0) {
+		for entry, err := range then.Tree().Walk("/") {
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -187,7 +190,7 @@ func comparePathHistories(t *testing.T, db *stardust.DB) {
 		}
 	}
 	for path, versions := range histories {
-		if slices.ContainsFunc(versions, func(v stardust.PathVersion) bool { return !shown[v] }) {
+		if slices.ContainsFunc(versions, func(v nodes.PathVersion) bool { return !shown[v] }) {
 			t.Errorf("%s has a version that no revision shows: %v", path, versions)
 		}
 		if one, err := top.Resolve(path); err != nil || !slices.Equal(one.Versions(), versions) {
@@ -204,8 +207,8 @@ func TestPathHistoriesAreWhatEachRevisionShows(t *testing.T) {
 		name := func() string { return string(rune('a' + random.IntN(3))) }
 		randomPath := func() string { return path.Join([]string{name(), name(), name()}[random.IntN(3):]...) }
 		for step := range 150 {
-			node, err := tree.Resolve(randomPath())
-			into, _ := tree.Resolve(name()) // or else the root
+			node, err := nodes.Resolve(tree, randomPath())
+			into, _ := nodes.Resolve(tree, name()) // or else the root
 			switch {
 			case err != nil || step%4 == 0:
 				node, err = tree.Put(randomPath(), strings.NewReader(fmt.Sprint(step)), &stardust.PutOptions{Parents: true})
@@ -255,11 +258,11 @@ func TestOnlyTransactionsHaveATime(t *testing.T) {
 	create(t, db, `[{name a}]`)
 	now = now.Add(time.Hour)
 	made := create(t, db, `[{name b}]`)[0]
-	if at, err := db.RevisionTime(made.Revision); err != nil || !at.Equal(now) {
+	if at, err := (*core.DB)(db).RevisionTime(made.Revision); err != nil || !at.Equal(now) {
 		t.Errorf("%v, %v; want %v", at, err, now)
 	}
 	for _, id := range []int64{-1, 0, made.Entity, made.Revision + 1} {
-		if at, err := db.RevisionTime(id); !errors.Is(err, stardust.StatusNotFound) {
+		if at, err := (*core.DB)(db).RevisionTime(id); !errors.Is(err, stardust.StatusNotFound) {
 			t.Errorf("id %d: %v, %v", id, at, err)
 		}
 	}
@@ -292,21 +295,21 @@ func TestTagsNameRevisions(t *testing.T) {
 	if err != nil || len(tags) != 2 || tags[0].Name != "moves" || tags[0].Revision != second || tags[1].Revision != first {
 		t.Errorf("%+v, %v", tags, err)
 	}
-	if got, err := db.TagRevision("one"); got != first || err != nil {
+	if got, err := (*core.DB)(db).TagRevision("one"); got != first || err != nil {
 		t.Errorf("one is %d, %v", got, err)
 	}
-	if _, err := db.TagRevision("two"); statusOf(err) != stardust.StatusNotFound {
+	if _, err := (*core.DB)(db).TagRevision("two"); statusOf(err) != stardust.StatusNotFound {
 		t.Errorf("a removed tag: %v", err)
 	}
 	if err := db.RemoveTag(t.Context(), "two"); statusOf(err) != stardust.StatusNotFound {
 		t.Errorf("removing a removed tag: %v", err)
 	}
 	var set []string
-	for transaction, err := range db.Transactions(0) {
+	for transaction, err := range db.Tree().Commits(0) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		set = append(set, transaction.TagNames()...)
+		set = append(set, reads.TagNames(&transaction)...)
 	}
 	if len(set) != 5 {
 		t.Errorf("the history has %v", set)
@@ -338,11 +341,11 @@ func TestARevisionIsFoundByItsTime(t *testing.T) {
 		revisions[n] = create(t, db, `[{name d`+itoa(int64(n))+`}]`)[0].Revision
 	}
 	for _, test := range []struct{ at, want int }{{6, 6}, {9, 6}, {5, 4}, {3, 3}, {2, 2}} {
-		if got, err := db.RevisionAt(day(test.at)); err != nil || got != revisions[test.want] {
+		if got, err := (*core.DB)(db).RevisionAt(day(test.at)); err != nil || got != revisions[test.want] {
 			t.Errorf("day %d: %d, %v; want that of day %d, %d", test.at, got, err, test.want, revisions[test.want])
 		}
 	}
-	if _, err := db.RevisionAt(day(1)); statusOf(err) != stardust.StatusNotFound {
+	if _, err := (*core.DB)(db).RevisionAt(day(1)); statusOf(err) != stardust.StatusNotFound {
 		t.Errorf("before the first: %v", err)
 	}
 }
@@ -354,7 +357,7 @@ func TestAnImportSaysItsMessage(t *testing.T) {
 	writeFiles(t, x.dir, map[string]string{"a": "a", "gone": "gone"})
 	db := x.open(t, later)
 	said := func(revision int64) (message string) {
-		for transaction, err := range db.Transactions(revision) {
+		for transaction, err := range db.Tree().Commits(revision) {
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -449,7 +452,7 @@ func TestRetentionCountsFinishedRuns(t *testing.T) {
 		runs := make(map[string][]finishedRun) // by destination; "" has all
 		for n := range 5 + random.IntN(20) {
 			into := []string{"home", "etc", "srv"}[random.IntN(1+int(seed%3))]
-			err := db.Run(t.Context(), &stardust.RunOptions{Destinations: []string{into}}, func(ctx context.Context) error {
+			err := (*core.DB)(db).Run(t.Context(), &core.RunOptions{Destinations: []string{into}}, func(ctx context.Context) error {
 				for part := range 1 + random.IntN(3) {
 					pass(time.Duration(random.IntN(9)) * time.Hour)
 					if _, err := db.Tree().WithContext(ctx).Put(fmt.Sprint(into, "/", part), strings.NewReader(fmt.Sprint(n)), &stardust.PutOptions{Parents: true}); err != nil {
@@ -490,7 +493,7 @@ func numbered(n int, content string) fstest.MapFS {
 
 func runsOf(t *testing.T, db *stardust.DB) (runs []*stardust.Run) {
 	t.Helper()
-	for transaction, err := range db.Transactions(0) {
+	for transaction, err := range db.Tree().Commits(0) {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -502,7 +505,7 @@ func runsOf(t *testing.T, db *stardust.DB) (runs []*stardust.Run) {
 func TestAnImportIsOneRun(t *testing.T) {
 	db, _ := clocked(t)
 	for range 2 { // the second changes nothing, and so is none
-		if _, err := db.Tree().Import(t.Context(), numbered(1500, "abc"), 0, &stardust.ImportOptions{Source: "/from"}); err != nil {
+		if _, err := db.Tree().Import(t.Context(), numbered(1500, "abc"), "/", &stardust.ImportOptions{Source: "/from"}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -518,12 +521,12 @@ func TestAnImportIsOneRun(t *testing.T) {
 // A commit that shows an import half done must not push out the last whole one.
 func TestACommitAfterAnUnfinishedRunDisplacesNoFinishedOne(t *testing.T) {
 	db, pass := clocked(t)
-	if _, err := db.Tree().Import(t.Context(), numbered(2, "whole"), 0, nil); err != nil {
+	if _, err := db.Tree().Import(t.Context(), numbered(2, "whole"), "/", nil); err != nil {
 		t.Fatal(err)
 	}
 	whole := latest(t, db)
-	err := db.Run(t.Context(), &stardust.RunOptions{Destinations: []string{"/"}}, func(ctx context.Context) error {
-		_, err := db.Tree().Import(ctx, numbered(1, "half"), 0, nil)
+	err := (*core.DB)(db).Run(t.Context(), &core.RunOptions{Destinations: []string{"/"}}, func(ctx context.Context) error {
+		_, err := db.Tree().Import(ctx, numbered(1, "half"), "/", nil)
 		return errors.Join(err, context.Canceled)
 	})
 	if !errors.Is(err, context.Canceled) {
@@ -537,7 +540,7 @@ func TestACommitAfterAnUnfinishedRunDisplacesNoFinishedOne(t *testing.T) {
 		}
 	}
 	// Running it again finishes it, although nothing is left to do.
-	if _, err := db.Tree().Import(t.Context(), numbered(1, "half"), 0, nil); err != nil {
+	if _, err := db.Tree().Import(t.Context(), numbered(1, "half"), "/", nil); err != nil {
 		t.Fatal(err)
 	}
 	pass(graceOfShared)
@@ -549,11 +552,11 @@ func TestACommitAfterAnUnfinishedRunDisplacesNoFinishedOne(t *testing.T) {
 func TestARunMayHaveAnEarlierTime(t *testing.T) {
 	db, _ := clocked(t)
 	then := time.Date(2011, 3, 4, 5, 6, 7, 0, time.UTC)
-	err := db.Run(t.Context(), &stardust.RunOptions{Time: then}, func(ctx context.Context) error {
-		_, err := db.Tree().Import(ctx, numbered(1, "old"), 0, &stardust.ImportOptions{EndsRun: true})
+	err := (*core.DB)(db).Run(t.Context(), &core.RunOptions{Time: then}, func(ctx context.Context) error {
+		_, err := db.Tree().Import(ctx, numbered(1, "old"), "/", &stardust.ImportOptions{EndsRun: true})
 		return err
 	})
-	if at, failed := db.RevisionAt(then); err != nil || failed != nil || at != latest(t, db) || len(runsOf(t, db)) != 1 {
+	if at, failed := (*core.DB)(db).RevisionAt(then); err != nil || failed != nil || at != latest(t, db) || len(runsOf(t, db)) != 1 {
 		t.Errorf("revision %d, %v, %v", at, err, failed)
 	}
 }

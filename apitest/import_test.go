@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 )
@@ -28,7 +29,7 @@ func TestASmallMirrorIsOneCommit(t *testing.T) {
 	db := open(t)
 	mirror := func() *stardust.TransferReport {
 		t.Helper()
-		report, err := db.Tree().Import(t.Context(), os.DirFS(dir), 0, &stardust.ImportOptions{Delete: true})
+		report, err := db.Tree().Import(t.Context(), os.DirFS(dir), "/", &stardust.ImportOptions{Delete: true})
 		if err != nil || report.Failed != 0 {
 			t.Fatal(report, err)
 		}
@@ -56,7 +57,7 @@ func TestASmallMirrorIsOneCommit(t *testing.T) {
 		t.Errorf("%+v", report)
 	}
 	var found []string
-	for entry, err := range db.Tree().Walk(0) {
+	for entry, err := range db.Tree().Walk("/") {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -73,7 +74,7 @@ func TestASmallMirrorIsOneCommit(t *testing.T) {
 func transactions(t *testing.T, db *stardust.DB) int {
 	t.Helper()
 	n := 0
-	for _, err := range db.Transactions(0) {
+	for _, err := range db.Tree().Commits(0) {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -131,7 +132,7 @@ func (x *indexed) run(t *testing.T, db *stardust.DB, o stardust.ImportOptions) (
 	if !ok {
 		t.Skip("os.DirFS reads no links")
 	}
-	report, err := toItsEnd(db.Tree().Import(t.Context(), opening{from, &x.opened}, 0, &o))
+	report, err := toItsEnd(db.Tree().Import(t.Context(), opening{from, &x.opened}, "/", &o))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -196,7 +197,7 @@ func TestUnchangedFilesAreNotRead(t *testing.T) {
 		}
 	}
 	// What was removed from the tree comes back.
-	r, err := db.Tree().Resolve("d/b")
+	r, err := nodes.Resolve(db.Tree(), "d/b")
 	if err == nil {
 		err = db.Tree().Remove(r.Entity, 0)
 	}
@@ -306,7 +307,7 @@ func TestARenamedFileIsMoved(t *testing.T) {
 	writeFiles(t, x.dir, map[string]string{"d/old": "renamed", "copied": "twice", "empty": "", "stays": "stays"})
 	db := x.open(t, later)
 	x.run(t, db, stardust.ImportOptions{})
-	before, err := db.Tree().Resolve("d/old")
+	before, err := nodes.Resolve(db.Tree(), "d/old")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -330,7 +331,7 @@ func TestARenamedFileIsMoved(t *testing.T) {
 	if got, want := strings.Join(changes, ", "), "changed  d, created  copy, created  void, moved d/old new, removed  empty"; got != want {
 		t.Errorf("told of %s", got)
 	}
-	after, err := db.Tree().Resolve("new")
+	after, err := nodes.Resolve(db.Tree(), "new")
 	if err != nil || after.Entity != before.Entity {
 		t.Errorf("%+v was %+v, %v", after, before, err)
 	}
@@ -361,7 +362,7 @@ func TestWhatCannotBeReadIsNotTakenForGone(t *testing.T) {
 		t.Fatal(err)
 	}
 	from := refusing{os.DirFS(x.dir).(fs.ReadLinkFS), []string{"a", "d"}}
-	report, err := toItsEnd(db.Tree().Import(t.Context(), from, 0, &stardust.ImportOptions{Delete: true, IndexDir: x.index, Source: x.dir}))
+	report, err := toItsEnd(db.Tree().Import(t.Context(), from, "/", &stardust.ImportOptions{Delete: true, IndexDir: x.index, Source: x.dir}))
 	if err != nil || report.Failed != 2 || report.Removed != 1 {
 		t.Errorf("%+v, %v", report, err)
 	}
@@ -403,11 +404,11 @@ func TestAnInterruptedImportLeavesItsRemovalsToTheNext(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	if _, err := db.Tree().Import(ctx, interrupting{os.DirFS(x.dir).(fs.ReadLinkFS), cancel}, 0, &options); err == nil {
+	if _, err := db.Tree().Import(ctx, interrupting{os.DirFS(x.dir).(fs.ReadLinkFS), cancel}, "/", &options); err == nil {
 		t.Fatal("it was not interrupted")
 	}
 	x.run(t, db, options)
-	if _, err := db.Tree().Resolve("secret"); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := nodes.Resolve(db.Tree(), "secret"); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("what was removed: %v", err)
 	}
 }
@@ -420,7 +421,7 @@ func TestAnImportBringsBackAFileThatWasRemovedAndForgotten(t *testing.T) {
 		writeFiles(t, x.dir, map[string]string{name: name})
 		x.run(t, db, stardust.ImportOptions{})
 	}
-	record, err := db.Tree().Resolve("a")
+	record, err := nodes.Resolve(db.Tree(), "a")
 	if err := errors.Join(err, db.Tree().Remove(record.Entity, 0)); err != nil {
 		t.Fatal(err)
 	}
@@ -466,7 +467,7 @@ func (dir vanishing) Open(name string) (fs.File, error) {
 func TestWhatVanishesDuringAnImportIsSkipped(t *testing.T) {
 	dir := t.TempDir()
 	writeFiles(t, dir, map[string]string{"kept": "1", "file.tmp": "2", "dir.tmp/inner": "3"})
-	report, err := open(t).Tree().Import(t.Context(), vanishing(dir), 0, nil)
+	report, err := open(t).Tree().Import(t.Context(), vanishing(dir), "/", nil)
 	if err != nil || report.Created != 1 || report.Skipped != 2 || report.Failed != 0 {
 		t.Errorf("%+v, %v", report, err)
 	}
@@ -550,12 +551,12 @@ func TestOnlySomePathsAreImported(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		report, err := toItsEnd(db.Tree().Import(t.Context(), os.DirFS(dir), 0, &stardust.ImportOptions{Delete: true, Only: step.only}))
+		report, err := toItsEnd(db.Tree().Import(t.Context(), os.DirFS(dir), "/", &stardust.ImportOptions{Delete: true, Only: step.only}))
 		if err != nil || report.Failed != 0 && step.what != "what is beneath a file" {
 			t.Fatalf("%s: %+v, %v", step.what, report, err)
 		}
 		var found []string
-		for entry, err := range db.Tree().Walk(0) {
+		for entry, err := range db.Tree().Walk("/") {
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -574,7 +575,7 @@ func TestOnlyRemovesDirectoriesThatAreIncludedAndNoticesACacheThatEnds(t *testin
 	dir, tree := t.TempDir(), open(t).Tree()
 	writeFiles(t, dir, map[string]string{"gone/a": "a", "cache/b": "b", "cache/CACHEDIR.TAG": "Signature: 8a477f597d28d172789f06886806bc55"})
 	options := &stardust.ImportOptions{Delete: true, SkipCaches: true, Exclude: []string{"gone", "!gone/"}}
-	_, err := tree.Import(t.Context(), os.DirFS(dir), 0, options)
+	_, err := tree.Import(t.Context(), os.DirFS(dir), "/", options)
 	options.Only = []string{"gone", "cache/CACHEDIR.TAG"}
 	for _, path := range options.Only {
 		err = errors.Join(err, os.RemoveAll(filepath.Join(dir, path)))
@@ -582,7 +583,7 @@ func TestOnlyRemovesDirectoriesThatAreIncludedAndNoticesACacheThatEnds(t *testin
 	if err != nil {
 		t.Fatal(err)
 	}
-	if report, err := tree.Import(t.Context(), os.DirFS(dir), 0, options); err != nil || report.Created != 1 || report.Removed != 3 {
+	if report, err := tree.Import(t.Context(), os.DirFS(dir), "/", options); err != nil || report.Created != 1 || report.Removed != 3 {
 		t.Errorf("%+v, %v", report, err)
 	}
 }
@@ -592,16 +593,16 @@ func TestWhatBecameASpecialFileIsRemoved(t *testing.T) {
 	for _, only := range [][]string{nil, {"file", "directory/inside", "excluded"}} {
 		tree := open(t).Tree()
 		before := fstest.MapFS{"file": {}, "directory/inside": {}, "excluded": {}, "stays": {}}
-		if _, err := tree.Import(t.Context(), before, 0, nil); err != nil {
+		if _, err := tree.Import(t.Context(), before, "/", nil); err != nil {
 			t.Fatal(err)
 		}
 		after := fstest.MapFS{"file": {Mode: fs.ModeNamedPipe}, "directory": {Mode: fs.ModeSocket}, "excluded": {Mode: fs.ModeDevice}, "stays": {}}
 		options := &stardust.ImportOptions{Only: only, Exclude: []string{"excluded"}}
-		if report, err := tree.Import(t.Context(), after, 0, options); err != nil || report.Removed != 0 || report.Skipped != 2 {
+		if report, err := tree.Import(t.Context(), after, "/", options); err != nil || report.Removed != 0 || report.Skipped != 2 {
 			t.Errorf("only %q, without Delete: %+v, %v", only, report, err)
 		}
 		options.Delete = true
-		if report, err := tree.Import(t.Context(), after, 0, options); err != nil || report.Removed != 3 || report.Skipped != 2 {
+		if report, err := tree.Import(t.Context(), after, "/", options); err != nil || report.Removed != 3 || report.Skipped != 2 {
 			t.Errorf("only %q: %+v, %v", only, report, err)
 		}
 		if left, err := fs.Glob(tree.FS(), "*"); err != nil || fmt.Sprint(left) != "[excluded stays]" {
@@ -728,7 +729,7 @@ func randomTreeEdit(t *testing.T, random *rand.Rand, db *stardust.DB) {
 		_, _ = db.Tree().Put(path, strings.NewReader("of the tree"), &stardust.PutOptions{Parents: true})
 		return
 	}
-	if r, err := db.Tree().Resolve(path); err == nil {
+	if r, err := nodes.Resolve(db.Tree(), path); err == nil {
 		_ = db.Tree().Remove(r.Entity, 0)
 	}
 }

@@ -370,12 +370,12 @@ func (m *model) comparePast(r *rapid.T) {
 	if err != nil {
 		r.Fatal(err)
 	}
-	m.compareTree(r, snapshot.Objects(), m.past[revision])
+	m.compareTree(r, stardust.Objects(snapshot.Tree()), m.past[revision])
 }
 
 func (m *model) compareTree(r *rapid.T, objects stardust.Objects, nodes map[int64]modelNode) {
 	seen := 0
-	for entry, err := range objects.Tree().Walk(0) {
+	for entry, err := range stardust.Tree(objects).Walk("/") {
 		if err != nil {
 			r.Fatal(err)
 		}
@@ -392,7 +392,7 @@ func (m *model) compareTree(r *rapid.T, objects stardust.Objects, nodes map[int6
 		if want.file && got.Size != int64(len(m.payloads[want.digest])) {
 			r.Fatalf("node %+v has %d bytes", got, got.Size)
 		}
-		if found, err := objects.Tree().Lookup(got.Parent, got.Name); err != nil || found != got {
+		if found, err := stardust.Tree(objects).Lookup(got.Parent, got.Name); err != nil || found != got {
 			r.Fatalf("look-up of %+v: %+v, %v", got, found, err)
 		}
 	}

@@ -261,7 +261,7 @@ func TestTimesThatARecordCannotHoldStayNear(t *testing.T) {
 	}
 	want := []int{2262, 1677, 1677, 2262}
 	i := 0
-	for transaction, err := range db.Transactions(0) {
+	for transaction, err := range db.Tree().Commits(0) {
 		if err != nil || transaction.Time.Year() != want[i] {
 			t.Errorf("the clock says %d, the record %v, %v", years[i], transaction.Time, err)
 		}
@@ -293,7 +293,7 @@ func TestNothingDependsOnTheClock(t *testing.T) {
 	db := openAt(t, path, options)
 	n := int64(0)
 	var last time.Time
-	for transaction, err := range db.Transactions(0) {
+	for transaction, err := range db.Tree().Commits(0) {
 		n += 2
 		if err != nil || transaction.ID != n || n > 2 && !transaction.Time.Before(last) {
 			t.Errorf("%+v, %v", transaction, err)
@@ -302,7 +302,7 @@ func TestNothingDependsOnTheClock(t *testing.T) {
 	}
 	if snapshot, err := db.AsOf(6); err != nil {
 		t.Error(err)
-	} else if nodes, err := countNodes(snapshot.Objects()); err != nil || nodes != 4 {
+	} else if nodes, err := countNodes(stardust.Objects(snapshot.Tree())); err != nil || nodes != 4 {
 		t.Errorf("as of revision 6: %d nodes, %v", nodes, err)
 	}
 	wantClean(t, db)
@@ -490,7 +490,7 @@ func TestAReaderSeesEveryLaterCommit(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := before.Objects().Get(record.Entity); !errors.Is(err, stardust.StatusNotFound) {
+		if _, err := stardust.Objects(before.Tree()).Get(record.Entity); !errors.Is(err, stardust.StatusNotFound) {
 			t.Fatalf("before it was made: %v", err)
 		}
 	}
@@ -517,7 +517,7 @@ func TestAnImportWithoutInodesRemovesWhatIsGone(t *testing.T) {
 	from := fstest.MapFS{"kept": {}, "gone": {}}
 	options := &stardust.ImportOptions{Delete: true, IndexDir: t.TempDir(), Source: "source"}
 	for removed := range int64(2) {
-		report, err := tree.Import(t.Context(), from, 0, options)
+		report, err := tree.Import(t.Context(), from, "/", options)
 		if err != nil || report.Removed != removed {
 			t.Errorf("%+v, %v; want %d removed", report, err, removed)
 		}

@@ -15,6 +15,7 @@ import (
 	"testing/iotest"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 )
@@ -113,7 +114,7 @@ func manifest(t *testing.T, db *stardust.DB, digest stardust.Digest) string {
 func checkManifest(t *testing.T, db *stardust.DB, digest stardust.Digest, data []byte) {
 	t.Helper()
 	rest := data
-	for c, err := range db.Tree().Chunks(digest) {
+	for c, err := range core.Tree(db.Tree()).Chunks(digest) {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -345,7 +346,7 @@ func TestZerosTakeConstantMemoryAndAFewChunks(t *testing.T) {
 		t.Errorf("%+v, %v", info, err)
 	}
 	total := int64(0)
-	for c, err := range db.Tree().Chunks(digest) {
+	for c, err := range core.Tree(db.Tree()).Chunks(digest) {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -548,12 +549,12 @@ func TestStreamsEndWithTheirContext(t *testing.T) {
 	db := openFast(t, withObjects())
 	digest := upload(t, db, []byte("data"))
 	ctx, cancel := context.WithCancel(t.Context())
-	bound := db.Objects().WithContext(ctx)
+	bound := stardust.Objects(db.Tree().WithContext(ctx))
 	writer, err := bound.Upload()
 	if err != nil {
 		t.Fatal(err)
 	}
-	reader, err := bound.Tree().Open(digest)
+	reader, err := stardust.Tree(bound).Open(digest)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -566,7 +567,7 @@ func TestStreamsEndWithTheirContext(t *testing.T) {
 	_, errRead := reader.Read(make([]byte, 1))
 	_, errAt := reader.ReadAt(make([]byte, 1), 0)
 	_, errGet := bound.Lookup(0, "x")
-	_, errOpen := bound.Tree().Open(digest)
+	_, errOpen := stardust.Tree(bound).Open(digest)
 	_, errUpload := bound.Upload()
 	_, errCreate := bound.Create(parse(t, `[{name x}]`))
 	for i, err := range []error{errWrite, errFinish, errRead, errAt, errGet, errOpen, errUpload, errCreate} {

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/core"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
@@ -171,7 +173,7 @@ func TestBothFormsOfAnOperationAgree(t *testing.T) {
 func TestMakeDirectoriesMakesWhatIsMissing(t *testing.T) {
 	db := openFast(t, withObjects())
 	tree := db.Tree()
-	root, made, err := tree.MakeDirectories("/")
+	root, made, err := nodes.MakeDirectories(tree, "/")
 	if err != nil || made || root.Entity != 0 || root.Kind != stardust.KindDirectory {
 		t.Errorf("the root: %+v, %v, %v", root, made, err)
 	}
@@ -179,7 +181,7 @@ func TestMakeDirectoriesMakesWhatIsMissing(t *testing.T) {
 	var first atomic.Int32
 	for range 8 {
 		callers.Go(func() {
-			last, made, err := tree.MakeDirectories("/a/b//c")
+			last, made, err := nodes.MakeDirectories(tree, "/a/b//c")
 			if err != nil || last.Entity != 3 || last.Revision != 4 || last.Name != "c" {
 				t.Errorf("%+v, %v", last, err)
 			}
@@ -196,7 +198,7 @@ func TestMakeDirectoriesMakesWhatIsMissing(t *testing.T) {
 		t.Fatal(err)
 	}
 	for path, want := range map[string]error{"a/file": fs.ErrExist, "a/file/b": fs.ErrExist, "a/../b": stardust.StatusInvalidArgument, strings.Repeat("d/", stardust.MaxNodes+1): stardust.StatusInvalidArgument} {
-		if _, _, err := tree.MakeDirectories(path); !errors.Is(err, want) {
+		if _, _, err := nodes.MakeDirectories(tree, path); !errors.Is(err, want) {
 			t.Errorf("%.20q: %v", path, err)
 		}
 	}
@@ -210,7 +212,7 @@ func TestNewContentKeepsPermissionsButIsNoLinkAndHasNoOldTime(t *testing.T) {
 	} {
 		_, first := tree.Put(name, strings.NewReader("old"), &stardust.PutOptions{File: &old})
 		record, second := tree.Put(name, strings.NewReader("new"), nil)
-		now, err := tree.FileAttributes(record.Entity)
+		now, err := nodes.FileAttributes(tree, record.Entity)
 		if err := errors.Join(first, second, err); err != nil || now.Symlink || !now.ModTime.IsZero() || now.Mode != old.Mode {
 			t.Errorf("%s: %+v, %v", name, now, err)
 		}
@@ -244,7 +246,7 @@ func TestPutGivesAttributesInTheSameCommit(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		d, err := snapshot.Tree().Attributes(made.Entity)
+		d, err := nodes.Attributes(snapshot.Tree(), made.Entity)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -257,7 +259,7 @@ func TestPutGivesAttributesInTheSameCommit(t *testing.T) {
 			t.Errorf("%s: %v", wrong, err)
 		}
 	}
-	if _, err := tree.Resolve("b"); !errors.Is(err, stardust.StatusNotFound) {
+	if _, err := nodes.Resolve(tree, "b"); !errors.Is(err, stardust.StatusNotFound) {
 		t.Errorf("a refused put left %v", err)
 	}
 	if _, err := tree.PutPublished("b", stardust.Digest{1}, nil); !errors.Is(err, stardust.StatusNotFound) {
@@ -322,7 +324,7 @@ func TestAnUploadTellsItsDigestBeforeItIsPublished(t *testing.T) {
 			_, err = upload.Write(content)
 			kit.Must(t, err)
 			for range 2 {
-				digest, err := upload.Digest()
+				digest, err := (*core.Stream)(upload).Digest()
 				if err != nil || digest != digestOf(content) {
 					t.Errorf("%d bytes: digest %v, %v", size, digest, err)
 				}

@@ -1,6 +1,7 @@
 package apitest
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -8,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/documents"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -35,7 +38,7 @@ func wantStatus(t *testing.T, what string, err error, status stardust.Status, co
 func TestARevisionThatWasReadRefusesAStaleWrite(t *testing.T) {
 	need.Also32Bit(t)
 	f := newFixture(t)
-	mine, err := f.objects.Tree().Get(f.file)
+	mine, err := stardust.Tree(f.objects).Get(f.file)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -50,7 +53,7 @@ func TestARevisionThatWasReadRefusesAStaleWrite(t *testing.T) {
 	wantStatus(t, "remove", f.objects.Remove(f.file, mine.Revision), stardust.StatusConflict, stardust.CodeStaleRevision)
 	_, err = f.db.Patch(f.file, parse(t, `{a 1}`), mine.Revision)
 	wantStatus(t, "patch", err, stardust.StatusConflict, stardust.CodeStaleRevision)
-	if now, err := f.objects.Tree().Get(f.file); err != nil || now != theirs {
+	if now, err := stardust.Tree(f.objects).Get(f.file); err != nil || now != theirs {
 		t.Errorf("refused writes changed the file to %+v, %v", now, err)
 	}
 	if err := f.objects.Remove(f.file, theirs.Revision); err != nil {
@@ -69,7 +72,7 @@ func must[T any](value T, err error) T {
 func TestWritesThatChangeNothingKeepTheRevision(t *testing.T) {
 	need.Also32Bit(t)
 	f := newFixture(t)
-	before, err := f.objects.Tree().Get(f.file)
+	before, err := stardust.Tree(f.objects).Get(f.file)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -87,7 +90,7 @@ func TestWritesThatChangeNothingKeepTheRevision(t *testing.T) {
 		if _, err := call(); err != nil {
 			t.Errorf("%s: %v", what, err)
 		}
-		if now, err := f.objects.Tree().Get(f.file); err != nil || now != before {
+		if now, err := stardust.Tree(f.objects).Get(f.file); err != nil || now != before {
 			t.Errorf("%s: %+v, was %+v, %v", what, now, before, err)
 		}
 	}
@@ -102,14 +105,14 @@ func TestAMoveReplacesANodeOfTheSameKind(t *testing.T) {
 	if _, err := f.objects.Get(f.file); !errors.Is(err, stardust.StatusNotFound) {
 		t.Errorf("the replaced file: %v", err)
 	}
-	if got, err := f.objects.Tree().Lookup(0, "file.txt"); err != nil || got != moved || got.Entity != f.inner {
+	if got, err := stardust.Tree(f.objects).Lookup(0, "file.txt"); err != nil || got != moved || got.Entity != f.inner {
 		t.Errorf("%+v, %v", got, err)
 	}
 	record(t, must(f.objects.Move(f.dir, 0, "empty", 0, true)), nil)
 	if _, err := f.objects.Get(f.empty); !errors.Is(err, stardust.StatusNotFound) {
 		t.Errorf("the replaced directory: %v", err)
 	}
-	versions, err := f.objects.Tree().History(f.file)
+	versions, err := nodes.History(stardust.Tree(f.objects), f.file)
 	if err != nil || len(versions) != 1 || !versions[0].Removed || versions[0].Until != moved.Revision {
 		t.Errorf("history of the replaced file: %+v, %v", versions, err)
 	}
@@ -164,7 +167,7 @@ func TestThePastStaysAsItWas(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		past[snapshot.Revision()] = treeText(t, snapshot.Objects())
+		past[snapshot.Revision()] = treeText(t, stardust.Objects(snapshot.Tree()))
 	}
 	remember()
 	for _, write := range []func() error{
@@ -203,13 +206,13 @@ func mustAsOf(t *testing.T, db *stardust.DB, revision int64) stardust.Objects {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return snapshot.Objects()
+	return stardust.Objects(snapshot.Tree())
 }
 
 func treeText(t *testing.T, objects stardust.Objects) string {
 	t.Helper()
 	var out strings.Builder
-	for entry, err := range objects.Tree().Walk(0) {
+	for entry, err := range stardust.Tree(objects).Walk("/") {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -235,17 +238,17 @@ func TestHistoryListsEveryVersion(t *testing.T) {
 	if err := f.objects.Remove(f.file, 0); err != nil {
 		t.Fatal(err)
 	}
-	got, err := f.objects.History(f.file)
+	got, err := nodes.History(f.db.Tree(), f.file)
 	if err != nil {
 		t.Fatal(err)
 	}
 	head := `{"entity":2,"parent":0,"revision":5,"name":"file.txt","kind":"file","size":3,"digest":{"#sha256":"` + f.digest.String() + `"},"until":6}`
 	want := "[" + head + "," + strings.NewReplacer(`"revision":5`, `"revision":6`, f.digest.String(), f.other.String(), `"until":6`, `"until":7`).Replace(head) +
 		"," + strings.NewReplacer(`"parent":0`, `"parent":1`, `"revision":5`, `"revision":7`, `file.txt`, `moved`, f.digest.String(), f.other.String(), `"until":6`, `"until":8,"removed":true`).Replace(head) + "]"
-	if text, err := got.JSON(); err != nil || string(text) != want {
+	if text, err := json.Marshal(got); err != nil || string(text) != want {
 		t.Errorf("history is\n%s\nwant\n%s", text, want)
 	}
-	old, err := mustAsOf(t, f.db, 6).Tree().History(f.file)
+	old, err := nodes.History(stardust.Tree(mustAsOf(t, f.db, 6)), f.file)
 	if err != nil || len(old) != 2 || old[1].Until != 0 {
 		t.Errorf("as of revision 6: %+v, %v", old, err)
 	}
@@ -260,7 +263,7 @@ func TestTransactionsTellWhatEachCommitWrote(t *testing.T) {
 		t.Fatal(err)
 	}
 	var text []string
-	for transaction, err := range f.db.Transactions(0) {
+	for transaction, err := range f.db.Tree().Commits(0) {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -281,7 +284,7 @@ func TestTransactionsTellWhatEachCommitWrote(t *testing.T) {
 	if got := strings.Join(text, "\n"); strings.ReplaceAll(got, `"`, "") != strings.ReplaceAll(strings.Join(want, "\n"), `"`, "") {
 		t.Errorf("got\n%s\nwant\n%s", got, strings.Join(want, "\n"))
 	}
-	for transaction, err := range f.db.Transactions(6) {
+	for transaction, err := range f.db.Tree().Commits(6) {
 		if err != nil || transaction.ID != 6 {
 			t.Errorf("from 6 on: %+v, %v", transaction, err)
 		}
@@ -305,9 +308,9 @@ func TestWithoutThePluginPayloadsAndFilesStayAndReturn(t *testing.T) {
 	wantStatus(t, "patch of the digest", err, stardust.StatusUnavailable, stardust.CodePluginRequired)
 	_, err = db.Patch(made.Entity, parse(t, `{color red "stardust/object/digest" {#sha256 `+other.String()+`}}`), 0)
 	wantStatus(t, "patch of the digest and more", err, stardust.StatusUnavailable, stardust.CodePluginRequired)
-	_, err = db.Call("objects", "get", parse(t, `{entity 1}`))
+	_, err = documents.Call(db.Objects(), "objects", "get", parse(t, `{entity 1}`))
 	wantStatus(t, "call", err, stardust.StatusUnavailable, "")
-	_, err = db.Stream("objects", "upload", nil)
+	_, err = documents.Stream(db.Objects(), "objects", "upload", nil)
 	wantStatus(t, "stream", err, stardust.StatusUnavailable, "")
 	if got, err := db.Patch(made.Entity, parse(t, `{color red}`), 0); err != nil || !strings.Contains(got.String(), "red") {
 		t.Errorf("patch of another attribute: %v, %v", got, err)

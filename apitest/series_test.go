@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/core"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/plant"
@@ -132,7 +134,7 @@ func (j *jobs) addTrace(words ...any) {
 }
 
 // write makes a run, or a client's commit if the options are nil, and returns its last revision.
-func (j *jobs) write(options *stardust.RunOptions, path, content string) int64 {
+func (j *jobs) write(options *core.RunOptions, path, content string) int64 {
 	j.addTrace("write", content, path, options)
 	put := func(ctx context.Context) error {
 		_, err := j.db.Tree().WithContext(ctx).Put(path, strings.NewReader(content), &stardust.PutOptions{Parents: true})
@@ -141,7 +143,7 @@ func (j *jobs) write(options *stardust.RunOptions, path, content string) int64 {
 	if options == nil {
 		j.must(nil, put(j.Context()))
 	} else {
-		j.must(nil, j.db.Run(j.Context(), options, put))
+		j.must(nil, (*core.DB)(j.db).Run(j.Context(), options, put))
 	}
 	latest, err := j.db.Snapshot()
 	j.must(nil, err)
@@ -150,7 +152,7 @@ func (j *jobs) write(options *stardust.RunOptions, path, content string) int64 {
 
 func (j *jobs) move(path, name string) {
 	j.addTrace("move", path, name)
-	node, err := j.db.Tree().Resolve(path)
+	node, err := nodes.Resolve(j.db.Tree(), path)
 	if err == nil {
 		_, err = j.db.Tree().Move(node.Entity, 0, name, 0, false)
 	}
@@ -160,14 +162,14 @@ func (j *jobs) move(path, name string) {
 func (j *jobs) runOne(random *rand.Rand) {
 	type job struct {
 		path    string
-		options stardust.RunOptions
+		options core.RunOptions
 	}
 	n := fmt.Sprint(len(j.runs))
 	next := oneOf(random,
-		job{"/home/f", stardust.RunOptions{Host: oneOf(random, "one", "two"), Destinations: []string{"/home"}}},
-		job{"/db/dump.sql", stardust.RunOptions{Host: "one", Stepwise: true}},
-		job{"/db/container.sql", stardust.RunOptions{Host: "container" + n, Stepwise: true}},
-		job{"/dated/" + n + "/f", stardust.RunOptions{Series: "dated", Destinations: []string{"/dated/" + n}}},
+		job{"/home/f", core.RunOptions{Host: oneOf(random, "one", "two"), Destinations: []string{"/home"}}},
+		job{"/db/dump.sql", core.RunOptions{Host: "one", Stepwise: true}},
+		job{"/db/container.sql", core.RunOptions{Host: "container" + n, Stepwise: true}},
+		job{"/dated/" + n + "/f", core.RunOptions{Series: "dated", Destinations: []string{"/dated/" + n}}},
 	)
 	run := &jobRun{path: next.path, content: "run " + n, joined: !next.options.Stepwise}
 	run.revision = j.write(&next.options, run.path, run.content)
@@ -187,7 +189,7 @@ func (j *jobs) disturb(random *rand.Rand) {
 		j.write(nil, oneOf(random, file, "/home/secret"), unique)
 	case 1:
 		j.addTrace("remove", file)
-		node, err := j.db.Tree().Resolve(file)
+		node, err := nodes.Resolve(j.db.Tree(), file)
 		if err == nil {
 			err = j.db.Tree().Remove(node.Entity, 0)
 		}
@@ -195,11 +197,11 @@ func (j *jobs) disturb(random *rand.Rand) {
 	case 2:
 		j.move(oneOf(random, file, filepath.Dir(file)), unique)
 	case 3:
-		j.write(&stardust.RunOptions{Host: "three", Destinations: []string{filepath.Dir(file)}}, file, unique)
+		j.write(&core.RunOptions{Host: "three", Destinations: []string{filepath.Dir(file)}}, file, unique)
 	case 4:
-		j.write(&stardust.RunOptions{Host: "one", Stepwise: true}, oneOf(random, "/secret", "/"+unique), unique)
+		j.write(&core.RunOptions{Host: "one", Stepwise: true}, oneOf(random, "/secret", "/"+unique), unique)
 	case 5:
-		j.write(&stardust.RunOptions{Series: "another", Host: "one", Stepwise: true}, file, unique)
+		j.write(&core.RunOptions{Series: "another", Host: "one", Stepwise: true}, file, unique)
 	case 6:
 		pattern := oneOf(random, "secret", "/former")
 		j.addTrace("purge", pattern)
@@ -217,7 +219,7 @@ func (j *jobs) has(run *jobRun) bool {
 		return false
 	}
 	j.must(nil, err)
-	record, err := then.Tree().Resolve(run.path)
+	record, err := nodes.Resolve(then.Tree(), run.path)
 	j.must(nil, err)
 	content, err := download(j.db, record.Digest)
 	j.must(nil, err)

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -40,7 +41,7 @@ func localFile(t *testing.T, path, content string, mode fs.FileMode) {
 
 func replaceAll(t *testing.T, db *stardust.DB, out string) *stardust.TransferReport {
 	t.Helper()
-	report, err := toItsEnd(db.Tree().Export(t.Context(), 0, out, &stardust.ExportOptions{Replace: true, Preserve: stardust.PreserveAll()}))
+	report, err := toItsEnd(db.Tree().Export(t.Context(), "/", out, &stardust.ExportOptions{Replace: true, Preserve: stardust.PreserveAll()}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -62,7 +63,7 @@ func TestAnArchiveHasNoSetuidBitWithoutItsOwner(t *testing.T) {
 	putWith(t, db, "a", &stardust.FileAttributes{HasMode: true, Mode: mode}, "")
 	putWith(t, db, "b", &stardust.FileAttributes{HasMode: true, Mode: mode, Owner: &stardust.FileOwner{UID: 7, GID: 7}}, "")
 	var archive bytes.Buffer
-	if err := db.Tree().ExportTar(t.Context(), 0, &archive, nil); err != nil {
+	if err := db.Tree().ExportTar(t.Context(), "/", &archive, nil); err != nil {
 		t.Fatal(err)
 	}
 	r := tar.NewReader(&archive)
@@ -78,11 +79,11 @@ func TestASetuidBitNeverInheritsAnEarlierOwner(t *testing.T) {
 	localFile(t, filepath.Join(dir, "a"), "hostile", 0o755|fs.ModeSetuid)
 	for way, store := range map[string]func(stardust.Tree) error{
 		"import": func(tree stardust.Tree) error {
-			_, err := tree.Import(t.Context(), os.DirFS(dir), 0, nil)
+			_, err := tree.Import(t.Context(), os.DirFS(dir), "/", nil)
 			return err
 		},
 		"archive": func(tree stardust.Tree) error {
-			_, err := tree.ImportTar(t.Context(), archiveOf(t, tar.Header{Name: "a", Mode: 0o4755}), 0, &stardust.ImportOptions{})
+			_, err := tree.ImportTar(t.Context(), archiveOf(t, tar.Header{Name: "a", Mode: 0o4755}), "/", &stardust.ImportOptions{})
 			return err
 		},
 		"put": func(tree stardust.Tree) error {
@@ -205,7 +206,7 @@ func TestUnchangedFilesAndLinksGetTheirOwnerAndKeepSetuid(t *testing.T) {
 func untar(t *testing.T, archive io.Reader, preserve stardust.Preserve) stardust.Tree {
 	t.Helper()
 	tree := open(t).Tree()
-	if report, err := tree.ImportTar(t.Context(), archive, 0, &stardust.ImportOptions{Preserve: preserve}); err != nil || len(report.Problems) > 0 {
+	if report, err := tree.ImportTar(t.Context(), archive, "/", &stardust.ImportOptions{Preserve: preserve}); err != nil || len(report.Problems) > 0 {
 		t.Fatalf("%+v, %v", report, err)
 	}
 	return tree
@@ -215,7 +216,7 @@ func untar(t *testing.T, archive io.Reader, preserve stardust.Preserve) stardust
 func exported(t *testing.T, tree stardust.Tree, preserve stardust.Preserve) string {
 	t.Helper()
 	out := filepath.Join(t.TempDir(), "out")
-	if report, err := tree.Export(t.Context(), 0, out, &stardust.ExportOptions{Preserve: preserve}); err != nil || len(report.Problems) > 0 {
+	if report, err := tree.Export(t.Context(), "/", out, &stardust.ExportOptions{Preserve: preserve}); err != nil || len(report.Problems) > 0 {
 		t.Fatalf("%+v, %v", report, err)
 	}
 	return out
@@ -239,11 +240,11 @@ func TestWhatIsLeftOutGrantsNoAccess(t *testing.T) {
 		keep := []stardust.Preserve{all, all, all, all, all}
 		keep[without] = none
 		first := open(t).Tree()
-		if _, err := first.Import(t.Context(), os.DirFS(source), 0, &stardust.ImportOptions{Preserve: keep[0]}); err != nil {
+		if _, err := first.Import(t.Context(), os.DirFS(source), "/", &stardust.ImportOptions{Preserve: keep[0]}); err != nil {
 			t.Fatal(err)
 		}
 		var archive bytes.Buffer
-		if err := first.ExportTar(t.Context(), 0, &archive, &keep[1]); err != nil {
+		if err := first.ExportTar(t.Context(), "/", &archive, &keep[1]); err != nil {
 			t.Fatal(err)
 		}
 		out := exported(t, untar(t, &archive, keep[2]), keep[3])
@@ -279,7 +280,7 @@ func TestADirectoryThatOpensUpIsExportedOpen(t *testing.T) {
 		if err := os.Chmod(source, fs.FileMode(mode)); err != nil {
 			t.Fatal(err)
 		}
-		if report, err := tree.Import(t.Context(), os.DirFS(source), 0, nil); err != nil || report.Updated != 0 {
+		if report, err := tree.Import(t.Context(), os.DirFS(source), "/", nil); err != nil || report.Updated != 0 {
 			t.Fatalf("%+v, %v", report, err)
 		}
 		if got := modeOf(t, exported(t, tree, stardust.Preserve{})); got != mode&usual {
@@ -292,15 +293,15 @@ func TestHardLinksBetweenSymbolicLinksComeBack(t *testing.T) {
 	g, unpacked := newGuarded(t), newGuarded(t)
 	g.check(errors.Join(os.Symlink("own", g.local+"/a"), os.Link(g.local+"/a", g.local+"/b")))
 	links := stardust.Preserve{HardLinks: true}
-	_, err := g.db.Tree().Import(t.Context(), os.DirFS(g.local), 0, &stardust.ImportOptions{Preserve: links})
+	_, err := g.db.Tree().Import(t.Context(), os.DirFS(g.local), "/", &stardust.ImportOptions{Preserve: links})
 	var archive bytes.Buffer
-	g.check(errors.Join(err, g.db.Tree().ExportTar(t.Context(), 0, &archive, nil)))
-	_, err = unpacked.db.Tree().ImportTar(t.Context(), &archive, 0, nil)
+	g.check(errors.Join(err, g.db.Tree().ExportTar(t.Context(), "/", &archive, nil)))
+	_, err = unpacked.db.Tree().ImportTar(t.Context(), &archive, "/", nil)
 	g.check(err)
 	for name, db := range map[string]*stardust.DB{"imported": g.db, "unpacked": unpacked.db} {
 		out := t.TempDir()
 		for range 2 {
-			report, err := db.Tree().Export(t.Context(), 0, out, &stardust.ExportOptions{Preserve: links})
+			report, err := db.Tree().Export(t.Context(), "/", out, &stardust.ExportOptions{Preserve: links})
 			a, errA := os.Lstat(out + "/a")
 			b, errB := os.Lstat(out + "/b")
 			g.check(errors.Join(err, errA, errB))
@@ -321,7 +322,7 @@ func TestTheDatabaseDoesNotStoreItselfThroughABindMount(t *testing.T) {
 	db := openAt(t, filepath.Join(dir, "db"), withObjects())
 	create(t, db, `[{name made}]`) // so that there is a log
 	writeFiles(t, dir, map[string]string{"other": "other"})
-	report, err := db.Tree().Import(t.Context(), os.DirFS(bound), 0, nil)
+	report, err := db.Tree().Import(t.Context(), os.DirFS(bound), "/", nil)
 	if err != nil || report.Created != 1 || report.Skipped != 3 || report.Failed != 0 {
 		t.Fatalf("%+v, %v", report, err)
 	}
@@ -390,21 +391,21 @@ func TestWhatIsPreservedComesBack(t *testing.T) {
 	}
 	db := open(t)
 	all := stardust.PreserveAll()
-	if _, err := db.Tree().Import(t.Context(), os.DirFS(dir), 0, &stardust.ImportOptions{Preserve: all}); err != nil {
+	if _, err := db.Tree().Import(t.Context(), os.DirFS(dir), "/", &stardust.ImportOptions{Preserve: all}); err != nil {
 		t.Fatal(err)
 	}
 	archived := open(t)
 	var archive bytes.Buffer
-	if err := db.Tree().ExportTar(t.Context(), 0, &archive, nil); err != nil {
+	if err := db.Tree().ExportTar(t.Context(), "/", &archive, nil); err != nil {
 		t.Fatal(err)
 	}
-	if report, err := archived.Tree().ImportTar(t.Context(), &archive, 0, nil); err != nil || report.Failed != 0 {
+	if report, err := archived.Tree().ImportTar(t.Context(), &archive, "/", nil); err != nil || report.Failed != 0 {
 		t.Fatal(report, err)
 	}
 	for what, db := range map[string]*stardust.DB{"imported": db, "archived": archived} {
 		out := filepath.Join(t.TempDir(), "out")
 		for round, want := range []string{"new", "again"} {
-			report, err := db.Tree().Export(t.Context(), 0, out, &stardust.ExportOptions{Preserve: all})
+			report, err := db.Tree().Export(t.Context(), "/", out, &stardust.ExportOptions{Preserve: all})
 			if err != nil || report.Failed != 0 || report.Created+report.Unchanged != 4 || (report.Created == 4) != (round == 0) {
 				t.Fatalf("%s, %s: %+v, %v", what, want, report, err)
 			}
@@ -462,7 +463,7 @@ func TestNothingOfAStrangersIsAppliedUnasked(t *testing.T) {
 		{"privileges without their owner", stardust.Preserve{Privileges: true}, false, false, fs.ModeSticky, "setuid"},
 	} {
 		out := filepath.Join(t.TempDir(), "out")
-		report, err := toItsEnd(db.Tree().Export(t.Context(), 0, out, &stardust.ExportOptions{Preserve: c.preserve}))
+		report, err := toItsEnd(db.Tree().Export(t.Context(), "/", out, &stardust.ExportOptions{Preserve: c.preserve}))
 		if err != nil || report.Created != 3 || (report.Failed > 0) != (c.problem != "") {
 			t.Fatalf("%s: %+v, %v", c.what, report, err)
 		}
@@ -510,7 +511,7 @@ func TestWhatCannotBeRestoredIsReported(t *testing.T) {
 		}
 	}
 	out := t.TempDir()
-	report, err := toItsEnd(db.Tree().Export(t.Context(), 0, out, &stardust.ExportOptions{Preserve: stardust.PreserveAll()}))
+	report, err := toItsEnd(db.Tree().Export(t.Context(), "/", out, &stardust.ExportOptions{Preserve: stardust.PreserveAll()}))
 	if err != nil || report.Created != 2 || report.Failed != 2 || report.Bytes != 2 {
 		t.Fatalf("%+v, %v", report, err)
 	}
@@ -536,7 +537,7 @@ func TestLinksAreMadeOnlyToTheRightContent(t *testing.T) {
 	out := t.TempDir()
 	writeFiles(t, out, map[string]string{"a": "mine"})
 	options := &stardust.ExportOptions{Preserve: stardust.Preserve{HardLinks: true}}
-	report, err := toItsEnd(db.Tree().Export(t.Context(), 0, out, options))
+	report, err := toItsEnd(db.Tree().Export(t.Context(), "/", out, options))
 	if err != nil || report.Failed != 1 || report.Created != 2 {
 		t.Fatalf("%+v, %v", report, err)
 	}
@@ -545,7 +546,7 @@ func TestLinksAreMadeOnlyToTheRightContent(t *testing.T) {
 		t.Errorf("b holds %q, %v; linked with c: %v", text, err, b.Ino == c.Ino)
 	}
 	options.Replace = true
-	if report, err = db.Tree().Export(t.Context(), 0, out, options); err != nil || report.Failed != 0 || report.Updated != 3 {
+	if report, err = db.Tree().Export(t.Context(), "/", out, options); err != nil || report.Failed != 0 || report.Updated != 3 {
 		t.Errorf("replacing: %+v, %v", report, err)
 	}
 	if a, c := sys(t, filepath.Join(out, "a")), sys(t, filepath.Join(out, "c")); a.Ino != c.Ino || a.Nlink != 3 {
@@ -591,7 +592,7 @@ func TestNamesOfOneFileAreReadOnce(t *testing.T) {
 	options.Now = later
 	db := openInRole(t, filepath.Join(t.TempDir(), "db"), options)
 	from := readCounter{os.DirFS(dir), make(map[string]int)}
-	report, err := db.Tree().Import(t.Context(), from, 0, &stardust.ImportOptions{Workers: 1})
+	report, err := db.Tree().Import(t.Context(), from, "/", &stardust.ImportOptions{Workers: 1})
 	if err != nil || report.Failed != 0 || report.Created != 5 || report.Bytes != 3*size+6 {
 		t.Fatal(report, err)
 	}
@@ -599,7 +600,7 @@ func TestNamesOfOneFileAreReadOnce(t *testing.T) {
 		t.Errorf("read of each name: %v", from.read)
 	}
 	for _, name := range []string{"a", "d/z", "last"} {
-		if r, err := db.Tree().Resolve(name); err != nil || r.Size != size {
+		if r, err := nodes.Resolve(db.Tree(), name); err != nil || r.Size != size {
 			t.Errorf("%s is %+v, %v", name, r, err)
 		}
 	}
@@ -623,7 +624,7 @@ func TestAnArchiveOfTooMuchIsReported(t *testing.T) {
 		t.Fatal(err)
 	}
 	db := open(t)
-	report, err := toItsEnd(db.Tree().ImportTar(t.Context(), &archive, 0, nil))
+	report, err := toItsEnd(db.Tree().ImportTar(t.Context(), &archive, "/", nil))
 	if err != nil || report.Created != 1 || report.Failed != 1 {
 		t.Errorf("%+v, %v", report, err)
 	}

@@ -23,6 +23,8 @@ import (
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/internal/base/fileurl"
 	"github.com/stardustdb/stardust/internal/base/status"
+	"github.com/stardustdb/stardust/internal/db/core"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 )
@@ -56,14 +58,14 @@ func TestTheDatabaseNeverStoresItself(t *testing.T) {
 			continue
 		}
 		own += 2
-		if !db.Owns(info) {
+		if !(*core.DB)(db).Owns(info) {
 			t.Errorf("%s is not known as the database's own", path+suffix)
 		}
 		if err := os.Link(path+suffix, filepath.Join(dir, "link"+suffix)); err != nil {
 			t.Skipf("no hard links here: %v", err)
 		}
 	}
-	report, err := db.Tree().Import(t.Context(), os.DirFS(dir), 0, nil)
+	report, err := db.Tree().Import(t.Context(), os.DirFS(dir), "/", nil)
 	if err != nil || report.Created != 1 || report.Skipped != int64(own) || report.Failed != 0 {
 		t.Errorf("%+v, %v", report, err)
 	}
@@ -95,7 +97,7 @@ func TestFailuresComeBeforeSkips(t *testing.T) {
 	writeFiles(t, dir, map[string]string{"zz\xff": "x"})
 	db := open(t)
 	// Through io/fs, a name that is not UTF-8 cannot be opened.
-	report, err := toItsEnd(db.Tree().Import(t.Context(), struct{ fs.FS }{os.DirFS(dir)}, 0, nil))
+	report, err := toItsEnd(db.Tree().Import(t.Context(), struct{ fs.FS }{os.DirFS(dir)}, "/", nil))
 	if err != nil || report.Skipped != 1200 || report.Failed != 1 || len(report.Problems) != 1001 {
 		t.Fatalf("%d skipped, %d failed, %d listed, %v", report.Skipped, report.Failed, len(report.Problems), err)
 	}
@@ -164,7 +166,7 @@ func TestAFileThatChangesWhileItIsReadIsReadAgain(t *testing.T) {
 		dir := t.TempDir()
 		writeFiles(t, dir, map[string]string{"log": "line\n"})
 		db := open(t)
-		report, err := toItsEnd(db.Tree().Import(t.Context(), growing{dir, &test.times, test.log}, 0, nil))
+		report, err := toItsEnd(db.Tree().Import(t.Context(), growing{dir, &test.times, test.log}, "/", nil))
 		if err != nil || report.Created != 1 || report.Failed != test.failed {
 			t.Errorf("%+v, %v", report, err)
 		}
@@ -182,7 +184,7 @@ func TestWhatCameBeforeACancellationStays(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	from := fstest.MapFS{"a": {Data: []byte("first")}, "b": {Data: noise.Bytes(4, 20<<20)}}
-	report, err := db.Tree().Import(ctx, from, 0, &stardust.ImportOptions{
+	report, err := db.Tree().Import(ctx, from, "/", &stardust.ImportOptions{
 		Workers:  1,
 		Progress: func(p stardust.Progress) { cancelAfter(cancel, p.Bytes > 5<<20) },
 	})
@@ -207,11 +209,11 @@ func TestAListingBeginsAfterAName(t *testing.T) {
 	for i := range 2500 {
 		from[fmt.Sprintf("f%04d", i)] = &fstest.MapFile{}
 	}
-	if _, err := db.Tree().Import(t.Context(), from, 0, nil); err != nil {
+	if _, err := db.Tree().Import(t.Context(), from, "/", nil); err != nil {
 		t.Fatal(err)
 	}
 	next := 1001
-	for r, err := range db.Tree().ChildrenAfter(0, "f1000") {
+	for r, err := range nodes.ChildrenAfter(db.Tree(), 0, "f1000") {
 		if want := fmt.Sprintf("f%04d", next); err != nil || r.Name != want {
 			t.Fatalf("got %s, %v; want %s", r.Name, err, want)
 		}
@@ -236,11 +238,11 @@ func TestPermissionsAndTimesComeBack(t *testing.T) {
 		}
 	}
 	db := open(t)
-	if _, err := db.Tree().Import(t.Context(), os.DirFS(dir), 0, nil); err != nil {
+	if _, err := db.Tree().Import(t.Context(), os.DirFS(dir), "/", nil); err != nil {
 		t.Fatal(err)
 	}
 	to := t.TempDir()
-	if _, err := db.Tree().Export(t.Context(), 0, to, nil); err != nil {
+	if _, err := db.Tree().Export(t.Context(), "/", to, nil); err != nil {
 		t.Fatal(err)
 	}
 	for name, mode := range modes {
@@ -257,7 +259,7 @@ func TestPermissionsAndTimesComeBack(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	report, err := db.Tree().Import(t.Context(), os.DirFS(to), 0, &stardust.ImportOptions{Source: dir})
+	report, err := db.Tree().Import(t.Context(), os.DirFS(to), "/", &stardust.ImportOptions{Source: dir})
 	after, failed := db.Snapshot()
 	if err != nil || failed != nil || report.Unchanged != 2 || after.Revision() != before.Revision() {
 		t.Errorf("%+v, revision %d after %d, %v", report, after.Revision(), before.Revision(), err)
@@ -266,7 +268,7 @@ func TestPermissionsAndTimesComeBack(t *testing.T) {
 	if err := os.Chmod(filepath.Join(dir, "secret"), 0o400); err != nil {
 		t.Fatal(err)
 	}
-	report, err = db.Tree().Import(t.Context(), os.DirFS(dir), 0, nil)
+	report, err = db.Tree().Import(t.Context(), os.DirFS(dir), "/", nil)
 	if err != nil || report.Updated != 1 || report.Unchanged != 1 {
 		t.Errorf("%+v, %v", report, err)
 	}
@@ -284,7 +286,7 @@ func TestADryRunOfSeveralCommitsPredictsTheImport(t *testing.T) {
 	for _, from := range []fstest.MapFS{files("first"), files("renamed"), {"stays": {}}} {
 		var counts [2][4]int64
 		for i, dry := range []bool{true, false} {
-			r, err := tree.Import(t.Context(), from, 0, &stardust.ImportOptions{Delete: true, DryRun: dry})
+			r, err := tree.Import(t.Context(), from, "/", &stardust.ImportOptions{Delete: true, DryRun: dry})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -307,13 +309,13 @@ func TestAnExcludedDirectoryDoesNotHideTheFileThatItReplaced(t *testing.T) {
 	} {
 		err := change()
 		if err == nil {
-			_, err = tree.Import(t.Context(), os.DirFS(dir), 0, options)
+			_, err = tree.Import(t.Context(), os.DirFS(dir), "/", options)
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
-	if _, err := tree.Resolve("build"); !errors.Is(err, stardust.StatusNotFound) {
+	if _, err := nodes.Resolve(tree, "build"); !errors.Is(err, stardust.StatusNotFound) {
 		t.Errorf("the file is still there: %v", err)
 	}
 }
@@ -333,7 +335,7 @@ func TestFilesThatGetTheirFirstAttributesAreUnchanged(t *testing.T) {
 	}{{true, 0o600, "link"}, {false, 0o600, "link"}, {false, 0o640, "same"}} {
 		from["same"].Mode = c.mode
 		var changed string
-		report, err := tree.Import(t.Context(), from, 0, &stardust.ImportOptions{
+		report, err := tree.Import(t.Context(), from, "/", &stardust.ImportOptions{
 			DryRun: c.dry, Change: func(c stardust.TransferChange) { changed += c.Path },
 		})
 		if err != nil || changed != c.want || report.Unchanged != 1 {
@@ -344,12 +346,11 @@ func TestFilesThatGetTheirFirstAttributesAreUnchanged(t *testing.T) {
 
 func TestADryRunForeseesThatExcludedFilesBlockAFile(t *testing.T) {
 	tree := open(t).Tree()
-	if _, err := tree.Import(t.Context(), fstest.MapFS{"build/deep/x.o": {}, "build/x.c": {}}, 0, nil); err != nil {
+	if _, err := tree.Import(t.Context(), fstest.MapFS{"build/deep/x.o": {}, "build/x.c": {}}, "/", nil); err != nil {
 		t.Fatal(err)
 	}
 	for _, dry := range []bool{true, false} {
-		report, err := toItsEnd(tree.Import(t.Context(), fstest.MapFS{"build": {Data: []byte("script")}}, 0,
-			&stardust.ImportOptions{Delete: true, Exclude: []string{"*.o"}, DryRun: dry}))
+		report, err := toItsEnd(tree.Import(t.Context(), fstest.MapFS{"build": {Data: []byte("script")}}, "/", &stardust.ImportOptions{Delete: true, Exclude: []string{"*.o"}, DryRun: dry}))
 		if err != nil || report.Created != 0 || report.Removed != 1 || report.Failed != 1 || !strings.Contains(report.Problems[0].Err.Error(), "excluded") {
 			t.Errorf("dry run %v: %+v, %v", dry, report, err)
 		}
@@ -389,20 +390,20 @@ type mistake func(guarded, stardust.Guards) (_ *stardust.TransferReport, kept bo
 func importOver(host, path string, from fstest.MapFS) mistake {
 	return func(g guarded, guards stardust.Guards) (*stardust.TransferReport, bool, error) {
 		g.importAs(host, path)
-		report, err := g.db.Tree().Import(g.Context(), from, 0, &stardust.ImportOptions{Delete: true, Host: "this", Guards: guards})
-		_, missing := g.db.Tree().Resolve(path + "own")
+		report, err := g.db.Tree().Import(g.Context(), from, "/", &stardust.ImportOptions{Delete: true, Host: "this", Guards: guards})
+		_, missing := nodes.Resolve(g.db.Tree(), path+"own")
 		return report, missing == nil, err
 	}
 }
 
 func exportOver(g guarded, guards stardust.Guards) (*stardust.TransferReport, bool, error) {
-	report, err := g.db.Tree().Export(g.Context(), 0, g.local, &stardust.ExportOptions{Delete: true, Guards: guards})
+	report, err := g.db.Tree().Export(g.Context(), "/", g.local, &stardust.ExportOptions{Delete: true, Guards: guards})
 	_, missing := os.Stat(filepath.Join(g.local, "own"))
 	return report, missing == nil, err
 }
 
 func exportUnfinished(g guarded, guards stardust.Guards) (*stardust.TransferReport, bool, error) {
-	_ = g.db.Run(g.Context(), &stardust.RunOptions{Destinations: []string{"/"}}, func(ctx context.Context) error {
+	_ = (*core.DB)(g.db).Run(g.Context(), &core.RunOptions{Destinations: []string{"/"}}, func(ctx context.Context) error {
 		_, err := g.db.Tree().WithContext(ctx).Put("first", strings.NewReader("y"), nil)
 		g.check(err)
 		return errors.New("cut short")
@@ -461,9 +462,9 @@ func TestAProgramImportsSeveralSourcesOfWhichOneIsMissing(t *testing.T) {
 
 // importFile imports a file system with one file.
 func (g guarded) importFile(into string, o stardust.ImportOptions, path string) *stardust.TransferReport {
-	directory, _, err := g.db.Tree().MakeDirectories(into)
+	_, _, err := nodes.MakeDirectories(g.db.Tree(), into)
 	g.check(err)
-	report, err := g.db.Tree().Import(g.Context(), fstest.MapFS{path: {Data: []byte(path)}}, directory.Entity, &o)
+	report, err := g.db.Tree().Import(g.Context(), fstest.MapFS{path: {Data: []byte(path)}}, into, &o)
 	g.check(err)
 	return report
 }
@@ -509,7 +510,7 @@ func TestASecondHostIsWarnedOnceWhereverTheFilesOfTheFirstAre(t *testing.T) {
 func (g guarded) isUnfinished() bool {
 	now, err := g.db.Snapshot()
 	g.check(err)
-	runs, err := g.db.UnfinishedRuns(now.Revision())
+	runs, err := (*core.DB)(g.db).UnfinishedRuns(now.Revision())
 	g.check(err)
 	return len(runs) > 0
 }
@@ -517,7 +518,7 @@ func (g guarded) isUnfinished() bool {
 func TestOnlyARunWithItsFilesMakesUpForOneThatWasCutShort(t *testing.T) {
 	for _, last := range []stardust.ImportOptions{{Source: "/home"}, {Source: "/snapshot", Delete: true}} {
 		g := newGuarded(t)
-		_ = g.db.Run(t.Context(), &stardust.RunOptions{Sources: []string{"/home"}, Destinations: []string{"/k"}}, func(ctx context.Context) error {
+		_ = (*core.DB)(g.db).Run(t.Context(), &core.RunOptions{Sources: []string{"/home"}, Destinations: []string{"/k"}}, func(ctx context.Context) error {
 			_, err := g.db.Tree().WithContext(ctx).Put("k/first", strings.NewReader("y"), &stardust.PutOptions{Parents: true})
 			g.check(err)
 			return errors.New("cut short")
@@ -547,8 +548,8 @@ func TestALargeImportIsUnfinishedBeforeItsFirstFileArrives(t *testing.T) {
 	g.check(err)
 	killed, err := g.db.KeptBefore(now.Revision())
 	g.check(err)
-	_, missing := killed.Tree().Resolve("/k/large")
-	runs, err := g.db.UnfinishedRuns(killed.Revision())
+	_, missing := nodes.Resolve(killed.Tree(), "/k/large")
+	runs, err := (*core.DB)(g.db).UnfinishedRuns(killed.Revision())
 	if err != nil || missing == nil || len(runs) != 1 || g.isUnfinished() {
 		t.Errorf("before the last commit: unfinished %v, %v; the file: %v", runs, err, missing)
 	}
@@ -586,9 +587,9 @@ func TestNoArchiveDamagesTheTreeOrReadsOutsideItsDirectory(t *testing.T) {
 		for j := range entries {
 			entries[j] = tar.Header{Typeflag: kinds[random.IntN(len(kinds))], Name: names[random.IntN(len(names))], Linkname: names[random.IntN(len(names))]}
 		}
-		into, _, err := tree.MakeDirectories(strconv.Itoa(i / 2)) // the second finds what the first left
+		into, _, err := nodes.MakeDirectories(tree, strconv.Itoa(i/2)) // the second finds what the first left
 		if err == nil {
-			_, err = toItsEnd(tree.ImportTar(t.Context(), archiveOf(t, entries...), into.Entity, &stardust.ImportOptions{Preserve: stardust.Preserve{HardLinks: true}}))
+			_, err = toItsEnd(tree.ImportTar(t.Context(), archiveOf(t, entries...), into.Name, &stardust.ImportOptions{Preserve: stardust.Preserve{HardLinks: true}}))
 		}
 		if err != nil {
 			t.Fatalf("archive %d: %v", i, err)
@@ -597,7 +598,7 @@ func TestNoArchiveDamagesTheTreeOrReadsOutsideItsDirectory(t *testing.T) {
 	if report, err := db.Check(t.Context(), nil); err != nil || report.Damaged > 0 {
 		t.Errorf("%+v, %v", report, err)
 	}
-	for entry, err := range tree.Walk(0) {
+	for entry, err := range tree.Walk("/") {
 		if err != nil || entry.Record.Digest == secret.Digest && entry.Path != "a" {
 			t.Fatalf("%s has the secret: %v", entry.Path, err)
 		}
@@ -611,10 +612,10 @@ func TestFilesWithNewContentLeaveTheirHardLinks(t *testing.T) {
 	err := errors.Join(w.AddFS(fstest.MapFS{"a": {Data: []byte("new")}, "b": {Data: []byte("new")}}), w.Close())
 	for _, archive := range []io.Reader{archiveOf(t, tar.Header{Name: "a"}, tar.Header{Name: "b", Typeflag: tar.TypeLink, Linkname: "a"}), &apart} {
 		if err == nil {
-			_, err = tree.ImportTar(t.Context(), archive, 0, &stardust.ImportOptions{Preserve: links})
+			_, err = tree.ImportTar(t.Context(), archive, "/", &stardust.ImportOptions{Preserve: links})
 		}
 	}
-	if err := cmp.Or(err, tree.ExportTar(t.Context(), 0, &out, &links)); err != nil {
+	if err := cmp.Or(err, tree.ExportTar(t.Context(), "/", &out, &links)); err != nil {
 		t.Fatal(err)
 	}
 	if n := bytes.Count(out.Bytes(), []byte("new")); n != 2 {
@@ -624,7 +625,7 @@ func TestFilesWithNewContentLeaveTheirHardLinks(t *testing.T) {
 
 func TestAnIncrementalArchiveKeepsItsDirectories(t *testing.T) {
 	tree := open(t).Tree()
-	report, err := tree.ImportTar(t.Context(), archiveOf(t, tar.Header{Name: "empty/", Typeflag: 'D', Mode: 0o700, Format: tar.FormatGNU}), 0, nil)
+	report, err := tree.ImportTar(t.Context(), archiveOf(t, tar.Header{Name: "empty/", Typeflag: 'D', Mode: 0o700, Format: tar.FormatGNU}), "/", nil)
 	if err != nil || report.Directories != 1 || report.Skipped != 0 {
 		t.Errorf("%+v, %v", report, err)
 	}
@@ -642,7 +643,7 @@ func TestEveryKindOfEntryIsTakenAsGNUTarTakesIt(t *testing.T) {
 		"a label":                      {[]tar.Header{{Name: "Monday", Typeflag: 'V'}}, 0, 0},
 		"the rest of a split file":     {[]tar.Header{{Name: "a", Typeflag: 'M'}}, 0, 1},
 	} {
-		report, err := toItsEnd(open(t).Tree().ImportTar(t.Context(), archiveOf(t, test.entries...), 0, nil))
+		report, err := toItsEnd(open(t).Tree().ImportTar(t.Context(), archiveOf(t, test.entries...), "/", nil))
 		if err != nil || report.Created != test.created || report.Failed != test.failed || report.Skipped != 0 {
 			t.Errorf("%s: %+v, %v", name, report, err)
 		}
@@ -653,11 +654,11 @@ func TestNamesOfExtendedAttributesAreEscapedAsGNUTarDoes(t *testing.T) {
 	const record = "SCHILY.xattr.user.a%3Db%253D"
 	tree := open(t).Tree()
 	in := archiveOf(t, tar.Header{Name: "a", PAXRecords: map[string]string{record: "v"}})
-	_, err := tree.ImportTar(t.Context(), in, 0, &stardust.ImportOptions{Preserve: stardust.Preserve{Xattrs: true}})
-	file, missing := tree.Resolve("a")
-	kept, unread := tree.FileAttributes(file.Entity)
+	_, err := tree.ImportTar(t.Context(), in, "/", &stardust.ImportOptions{Preserve: stardust.Preserve{Xattrs: true}})
+	file, missing := nodes.Resolve(tree, "a")
+	kept, unread := nodes.FileAttributes(tree, file.Entity)
 	var out bytes.Buffer
-	if err := cmp.Or(err, missing, unread, tree.ExportTar(t.Context(), 0, &out, nil)); err != nil {
+	if err := cmp.Or(err, missing, unread, tree.ExportTar(t.Context(), "/", &out, nil)); err != nil {
 		t.Fatal(err)
 	}
 	if string(kept.Xattrs["user.a=b%3D"]) != "v" {
@@ -687,8 +688,7 @@ func TestWhatFollowsAnArchiveIsStoredOrReported(t *testing.T) {
 		"an untidy padding":   {first + strings.Repeat("x", len(zeros)-len(first)), 1, 1, false},
 		"a record unheard of": {bytesOf(tar.Header{Name: "a", PAXRecords: map[string]string{"SCHILY.fflags": "nodump"}}), 1, 1, false},
 	} {
-		report, err := open(t).Tree().ImportTar(t.Context(), strings.NewReader(c.input), 0,
-			&stardust.ImportOptions{JoinedArchives: true, Preserve: stardust.PreserveAll()})
+		report, err := open(t).Tree().ImportTar(t.Context(), strings.NewReader(c.input), "/", &stardust.ImportOptions{JoinedArchives: true, Preserve: stardust.PreserveAll()})
 		if report.Created != c.created || report.Skipped != c.skipped || (err != nil) != c.refused {
 			t.Errorf("%s: %+v, %v", name, report, err)
 		}

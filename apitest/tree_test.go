@@ -17,6 +17,8 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/treepath"
+	"github.com/stardustdb/stardust/internal/db/core"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 )
@@ -86,12 +88,12 @@ func TestAListingShowsOneRevision(t *testing.T) {
 func TestTwoSpellingsOfOneNameAreTwoFilesToTheEnd(t *testing.T) {
 	db := openFast(t, withObjects())
 	from := fstest.MapFS{"\u00e9": {Data: []byte("composed")}, "e\u0301": {Data: []byte("decomposed")}}
-	report, err := db.Tree().Import(t.Context(), from, 0, nil)
+	report, err := db.Tree().Import(t.Context(), from, "/", nil)
 	if err != nil || report.Created != 2 || report.Failed != 0 {
 		t.Fatalf("%+v, %v", report, err)
 	}
 	dir := t.TempDir()
-	report, err = db.Tree().Export(t.Context(), 0, dir, nil)
+	report, err = db.Tree().Export(t.Context(), "/", dir, nil)
 	if err != nil || report.Created+report.Failed != 2 {
 		t.Fatalf("%+v, %v", report, err)
 	}
@@ -110,11 +112,11 @@ func TestRemoveAllIsOneCommit(t *testing.T) {
 	db := open(t)
 	tree := db.Tree()
 	digest := upload(t, db, []byte("x"))
-	nodes := []stardust.NewNode{{Name: "top"}, {Name: "other"}}
+	created := []stardust.NewNode{{Name: "top"}, {Name: "other"}}
 	for i := range 100 {
-		nodes = append(nodes, stardust.NewNode{Name: fmt.Sprintf("dir%d", i), Under: 1}, stardust.NewNode{Name: "file", Under: len(nodes) + 1, Digest: &digest})
+		created = append(created, stardust.NewNode{Name: fmt.Sprintf("dir%d", i), Under: 1}, stardust.NewNode{Name: "file", Under: len(created) + 1, Digest: &digest})
 	}
-	made, err := tree.Create(nodes...)
+	made, err := tree.Create(created...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -140,7 +142,7 @@ func TestRemoveAllIsOneCommit(t *testing.T) {
 		}
 	}
 	commits := 0
-	for transaction, err := range db.Transactions(before + 1) {
+	for transaction, err := range db.Tree().Commits(before + 1) {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -155,63 +157,11 @@ func TestRemoveAllIsOneCommit(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, err := past.Tree().Resolve("top/dir99/file"); err != nil || got.Digest != digest {
+	if got, err := nodes.Resolve(past.Tree(), "top/dir99/file"); err != nil || got.Digest != digest {
 		t.Errorf("the past: %+v, %v", got, err)
 	}
 	if report, err := db.Check(t.Context(), nil); err != nil || len(report.Problems) != 0 {
 		t.Errorf("check: %+v, %v", report, err)
-	}
-}
-
-func TestMoveIntoIsOneCommitOrNothing(t *testing.T) {
-	db := open(t)
-	tree := db.Tree()
-	put := func(path string) stardust.Record {
-		t.Helper()
-		record, err := tree.Put(path, strings.NewReader(path), &stardust.PutOptions{Parents: true})
-		if err != nil {
-			t.Fatal(err)
-		}
-		return record
-	}
-	one, two := put("a/one"), put("a/two")
-	same, taken := put("b/one"), put("to/taken")
-	clash := put("a/taken")
-	to, err := tree.Resolve("to")
-	if err != nil {
-		t.Fatal(err)
-	}
-	a, err := tree.Resolve("a")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := tree.Move(to.Entity, a.Entity, "to", 0, false); err != nil {
-		t.Fatal(err)
-	}
-	for what, entities := range map[string][]int64{
-		"two of one name":       {one.Entity, same.Entity},
-		"a name that is taken":  {two.Entity, clash.Entity},
-		"a node that is gone":   {two.Entity, 1_000_000},
-		"what it lies in":       {two.Entity, a.Entity},
-		"the directory by name": {two.Entity, to.Entity},
-	} {
-		if err := tree.MoveInto(to.Entity, entities...); err == nil {
-			t.Errorf("%s: moved", what)
-		}
-		if got, err := tree.Get(two.Entity); err != nil || got.Parent != a.Entity {
-			t.Errorf("%s: %+v, %v", what, got, err)
-		}
-	}
-	if err := tree.MoveInto(to.Entity, one.Entity, two.Entity, one.Entity); err != nil {
-		t.Fatal(err)
-	}
-	first, err1 := tree.Resolve("a/to/one")
-	second, err2 := tree.Resolve("a/to/two")
-	if err := errors.Join(err1, err2); err != nil || first.Revision != second.Revision {
-		t.Errorf("moved: %+v, %+v, %v", first, second, err)
-	}
-	if got, err := tree.Get(taken.Entity); err != nil || got.Parent != to.Entity {
-		t.Errorf("what was there: %+v, %v", got, err)
 	}
 }
 
@@ -226,7 +176,7 @@ func importTiny(t *testing.T, db *stardust.DB, top string, count int) {
 		_, _ = w.Write([]byte(name))
 	}
 	_ = w.Close()
-	if report, err := db.Tree().ImportTar(t.Context(), &archive, 0, nil); err != nil || report.Failed > 0 {
+	if report, err := db.Tree().ImportTar(t.Context(), &archive, "/", nil); err != nil || report.Failed > 0 {
 		t.Fatal(report, err)
 	}
 }
@@ -235,11 +185,11 @@ func importTiny(t *testing.T, db *stardust.DB, top string, count int) {
 func recordsAt(t *testing.T, tree stardust.Tree, path string) map[string]stardust.Record {
 	t.Helper()
 	all := make(map[string]stardust.Record)
-	top, err := tree.Resolve(path)
+	top, err := nodes.Resolve(tree, path)
 	if err != nil {
 		return all
 	}
-	for entry, err := range tree.Walk(top.Entity) {
+	for entry, err := range nodes.Walk(tree, top.Entity) {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -257,8 +207,8 @@ func changeAtRandom(r *rand.Rand, tree stardust.Tree) {
 		}
 		return strings.Join(names, "/")
 	}
-	node, absent := tree.Resolve(somewhere())
-	to, _ := tree.Resolve(somewhere())
+	node, absent := nodes.Resolve(tree, somewhere())
+	to, _ := nodes.Resolve(tree, somewhere())
 	switch choice := r.IntN(6); {
 	case choice < 3 || absent != nil || node.Name == "top":
 		_, _ = tree.Put(somewhere(), strings.NewReader(itoa(r.Int64N(3))), &stardust.PutOptions{Parents: true})
@@ -312,7 +262,7 @@ func compareWithWalks(t *testing.T, before, after stardust.Tree, path string) {
 			want = append(want, fmt.Sprint(p, old[p], now[p]))
 		}
 	}
-	for pair, err := range after.Compare(before, path) {
+	for pair, err := range nodes.Compare(after, before, path) {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -341,8 +291,8 @@ func TestUsageCountsASharedChunkOnceInEachDirectory(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	total, directories, err := db.Tree().Usage(0)
-	want := []stardust.Usage{
+	total, directories, err := core.Tree(db.Tree()).Usage(0)
+	want := []core.Usage{
 		{Path: "a", Files: 5, Logical: 2*small + 2*large, Unique: small + large, Stored: small + large},
 		{Path: "c", Files: 2, Logical: small + large, Unique: small + large, Stored: small + large},
 		{Files: 9, Logical: 4*small + 3*large + 7, Unique: small + large + 7, Stored: small + large + 7},

@@ -71,7 +71,7 @@ func (b *bench) storeProject(path, source string) error {
 	if err != nil {
 		return err
 	}
-	_, err = db.Tree().Import(b.ctx, os.DirFS(project), 0, nil)
+	_, err = db.Tree().Import(b.ctx, os.DirFS(project), "/", nil)
 	return errors.Join(err, db.Close())
 }
 

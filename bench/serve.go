@@ -19,6 +19,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/clock"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
@@ -168,7 +169,7 @@ func libraryDoor(db *stardust.DB) fileDoor {
 			return err
 		},
 		get: func(name string) error {
-			record, err := db.Tree().Resolve("load/" + name)
+			record, err := nodes.Resolve(db.Tree(), "load/"+name)
 			if err != nil {
 				return err
 			}

@@ -13,7 +13,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/base/clock"
-	"github.com/stardustdb/stardust/internal/inside"
+	"github.com/stardustdb/stardust/internal/db/core"
 )
 
 // # The problem
@@ -291,7 +291,7 @@ func (w *claimWatch) drain(ctx context.Context) {
 
 // noticeCommits fences the file if the log has another writer's commits. It stops the service of a machine that was replaced.
 func (w *claimWatch) noticeCommits(ctx context.Context) error {
-	local, err := inside.Of(w.db).Replica().Position(ctx)
+	local, err := (*core.DB)(w.db).Replica().Position(ctx)
 	end := w.log.position()
 	if err != nil || end.Transaction <= local.Transaction && end.Payload <= local.Payload {
 		return err

@@ -455,7 +455,7 @@ func TestAFileThatKeepsPacksFetchesEachOnce(t *testing.T) {
 	for i := range files {
 		tree[fmt.Sprintf("%04d", i)] = &fstest.MapFile{Data: noise.Bytes(uint64(i), 40)}
 	}
-	if _, err := source.Tree().Import(t.Context(), tree, 0, &stardust.ImportOptions{Workers: 1}); err != nil {
+	if _, err := source.Tree().Import(t.Context(), tree, "/", &stardust.ImportOptions{Workers: 1}); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := Push(t.Context(), source, store, nil); err != nil {
@@ -518,7 +518,7 @@ func TestKeepBoundsAFileWhileItIsWritten(t *testing.T) {
 			for i := range files {
 				source[fmt.Sprint(i)] = &fstest.MapFile{Data: data[i*size/files:][:size/files]}
 			}
-			if _, err := db.Tree().Import(t.Context(), source, 0, nil); err != nil {
+			if _, err := db.Tree().Import(t.Context(), source, "/", nil); err != nil {
 				t.Fatal(err)
 			}
 			put(t, db.DB, "again", data) // of chunks that have been evicted
@@ -535,7 +535,7 @@ func TestKeepBoundsAFileWhileItIsWritten(t *testing.T) {
 				t.Error("the content differs")
 			}
 			var run *stardust.Run
-			for transaction := range db.Transactions(0) {
+			for transaction := range db.Tree().Commits(0) {
 				run = cmp.Or(transaction.Run(), run)
 			}
 			if run.Bytes < size {

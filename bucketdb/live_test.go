@@ -22,6 +22,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/lease"
 	"github.com/stardustdb/stardust/internal/base/clock"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/storage/digest"
 	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/internal/testing/need"
@@ -494,7 +495,7 @@ func TestAHoldStopsOnlyItsOwnReplica(t *testing.T) {
 	put(t, held.DB, "after", []byte("by the holder"))
 	mustSync(t, other)
 	mustEqual(t, held.DB, other.DB)
-	if _, err := other.Tree().Resolve("refused"); !errors.Is(err, stardust.StatusNotFound) {
+	if _, err := nodes.Resolve(other.Tree(), "refused"); !errors.Is(err, stardust.StatusNotFound) {
 		t.Errorf("the refused write reached the bucket: %v", err)
 	}
 }

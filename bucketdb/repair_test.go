@@ -20,6 +20,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
 	"github.com/stardustdb/stardust/internal/db/replica"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/store/prefix"
 	"github.com/stardustdb/stardust/internal/store/retry"
 	"github.com/stardustdb/stardust/internal/store/storeop"
@@ -309,7 +310,7 @@ func TestCheckNamesTheFilesOfALostPack(t *testing.T) {
 	mustPush(t, db, store)
 	pack := nth(t, store, bucket.PackPrefix, 1)
 	put(t, db, "replaced", []byte("new"))
-	dir, _, err := db.Tree().MakeDirectories("a/b")
+	dir, _, err := nodes.MakeDirectories(db.Tree(), "a/b")
 	if err == nil {
 		_, err = db.Tree().Move(moved.Entity, dir.Entity, "there", 0, false)
 	}
@@ -347,7 +348,7 @@ func TestSalvageTakesWhatIsLeft(t *testing.T) {
 		db := openDB(t, path)
 		mustBeWhole(t, db)
 		var files []string
-		for entry, err := range db.Tree().Walk(0) {
+		for entry, err := range db.Tree().Walk("/") {
 			if err != nil {
 				t.Fatal(err)
 			}

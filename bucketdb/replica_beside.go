@@ -11,8 +11,8 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/lineage"
 	"github.com/stardustdb/stardust/internal/base/clock"
 	"github.com/stardustdb/stardust/internal/base/silence"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/db/replica"
-	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/internal/storage/container"
 )
 
@@ -87,7 +87,7 @@ func awaitPosition(ctx context.Context, file *replica.DB, path string, wanted re
 
 // wakingSleep returns a sleep for the polls of the replica's writer, which ends early if a reader waits for new commits.
 func (r *Replica) wakingSleep(sleep func(context.Context, time.Duration) error) func(context.Context, time.Duration) error {
-	file := inside.Of(r.DB).Replica()
+	file := (*core.DB)(r.DB).Replica()
 	return func(ctx context.Context, d time.Duration) error {
 		waking, wake := context.WithCancel(ctx)
 		defer wake()

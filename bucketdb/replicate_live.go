@@ -13,7 +13,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/lazy"
 	"github.com/stardustdb/stardust/internal/base/clock"
 	"github.com/stardustdb/stardust/internal/base/system"
-	"github.com/stardustdb/stardust/internal/inside"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/storage/container"
 )
 
@@ -61,7 +61,7 @@ func (r *replication) runLive(ctx context.Context, service func(context.Context)
 		return err
 	}
 	defer func() { err = cmp.Or(err, h.close()) }()
-	if err := inside.Of(h.file).Replica().SetGuestsConsistent(ctx, !r.options.StaleReads); err != nil {
+	if err := (*core.DB)(h.file).Replica().SetGuestsConsistent(ctx, !r.options.StaleReads); err != nil {
 		return err
 	}
 	if start.Offline == nil {
@@ -69,7 +69,7 @@ func (r *replication) runLive(ctx context.Context, service func(context.Context)
 			return err
 		}
 	}
-	dismiss, err := inside.Of(h.file).Replica().AcceptGuests()
+	dismiss, err := (*core.DB)(h.file).Replica().AcceptGuests()
 	if err != nil {
 		return err
 	}
@@ -85,7 +85,7 @@ func (r *replication) runLive(ctx context.Context, service func(context.Context)
 
 // attach syncs the file and the bucket, and sends the file's commits there from now on.
 func (h *liveReplication) attach(ctx context.Context) error {
-	kept, err := lazy.KeepOf(ctx, inside.Of(h.file).Replica())
+	kept, err := lazy.KeepOf(ctx, (*core.DB)(h.file).Replica())
 	if err != nil {
 		return err
 	}
@@ -105,10 +105,10 @@ func (h *liveReplication) attach(ctx context.Context) error {
 	}
 	h.closeStore = end
 	h.db.Store(db)
-	if inside.Of(h.file).Replica().IsLive() {
+	if (*core.DB)(h.file).Replica().IsLive() {
 		return nil
 	}
-	return inside.Of(h.file).Replica().MakeLive(ctx)
+	return (*core.DB)(h.file).Replica().MakeLive(ctx)
 }
 
 // serve runs the service, and cancels its context if the file can never accept a write again.
@@ -167,10 +167,10 @@ func (h *liveReplication) reportStatusLoop(ctx context.Context) error {
 	follow := &h.options.Follow
 	answered, polls := follow.Now(), int64(0)
 	return h.poller().run(ctx, func(ctx context.Context) (pollResult, error) {
-		if err := inside.Of(h.file).Replica().CheckAtPath(); err != nil {
+		if err := (*core.DB)(h.file).Replica().CheckAtPath(); err != nil {
 			return pollFailed, err
 		}
-		at, _ := inside.Of(h.file).Replica().Position(ctx) // the live database's own polls report any error
+		at, _ := (*core.DB)(h.file).Replica().Position(ctx) // the live database's own polls report any error
 		status := Status{Pushed: at.Transaction, Local: at.Transaction}
 		db := h.db.Load()
 		if db != nil {

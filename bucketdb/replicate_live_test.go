@@ -18,7 +18,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
-	"github.com/stardustdb/stardust/internal/inside"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
@@ -248,7 +248,7 @@ func TestATransactionGetsThroughBesideMachinesThatNeverPause(t *testing.T) {
 	t.Run("with the write lock", func(t *testing.T) { countBesideBusyMachines(t, stardust.Tree.Atomically) })
 	t.Run("by retries", func(t *testing.T) {
 		countBesideBusyMachines(t, func(tree stardust.Tree, fn func(*stardust.Batch) error) (stardust.BatchResult, error) {
-			return inside.Of(tree).RetryBatch(fn)
+			return nodes.RetryBatch(tree, fn)
 		})
 	})
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/collect"
 	"github.com/stardustdb/stardust/internal/base/status"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/storage/chunk"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
@@ -90,7 +91,7 @@ func lazyReader(t *testing.T, path string, store objectstore.Store) stardust.Tre
 
 func mustRestore(t *testing.T, tree stardust.Tree, to string, options *stardust.ExportOptions, want fstest.MapFS) {
 	t.Helper()
-	report, err := tree.Export(t.Context(), 0, to, options)
+	report, err := tree.Export(t.Context(), "/", to, options)
 	if err != nil || report.Failed > 0 {
 		t.Fatalf("export: %v, with the problems %v", err, report.Problems)
 	}
@@ -106,7 +107,7 @@ func TestATreeIsReadByPacks(t *testing.T) {
 	need.SlowUnderWine(t)
 	const count, size = 1000, 2000
 	store, origin, files := &packBytes{packReads: packReads{Store: newStore()}}, newDB(t), smallFiles(count, size)
-	must(t, errOf(origin.Tree().Import(t.Context(), files, 0, nil)), errOf(Push(t.Context(), origin, store, nil)))
+	must(t, errOf(origin.Tree().Import(t.Context(), files, "/", nil)), errOf(Push(t.Context(), origin, store, nil)))
 	tree, out := lazyReader(t, cloneKeeping(t, store, KeepRead), store), need.FastDir(t)
 	costs := func(what string, requests, bytes int64) {
 		t.Helper()
@@ -121,7 +122,7 @@ func TestATreeIsReadByPacks(t *testing.T) {
 	costs("the others", 1, size*count)
 	mustRestore(t, tree, out, &stardust.ExportOptions{Replace: true}, files)
 	costs("a second export", 0, 0)
-	must(t, tree.ExportTar(t.Context(), 0, io.Discard, nil))
+	must(t, tree.ExportTar(t.Context(), "/", io.Discard, nil))
 	costs("an archive", 1, size*count)
 	partial := openDB(t, cloneKeeping(t, store, KeepRead))
 	fetcher := mustFetch(t, partial, store)
@@ -156,7 +157,7 @@ func TestARestoreDownloadsNoPackTwice(t *testing.T) {
 			file.Data = bytes.Repeat(file.Data, 32) // the restore has three windows, and the bucket is small
 			some[names[i]] = file
 		}
-		must(t, errOf(origin.Tree().Import(t.Context(), some, 0, nil)))
+		must(t, errOf(origin.Tree().Import(t.Context(), some, "/", nil)))
 	}
 	must(t, errOf(Push(t.Context(), origin, store, nil)))
 	var stored int64
@@ -180,7 +181,7 @@ func TestAScatteredPartOfAnEncryptedBucketCostsLittleAndIsVerified(t *testing.T)
 	must(t, err)
 	defer origin.Close()
 	store, files := &packBytes{packReads: packReads{Store: memory.New(nil)}}, smallFiles(count, size)
-	must(t, errOf(origin.Tree().Import(ctx, files, 0, &stardust.ImportOptions{Workers: 1})), errOf(Push(ctx, origin, store, nil)))
+	must(t, errOf(origin.Tree().Import(ctx, files, "/", &stardust.ImportOptions{Workers: 1})), errOf(Push(ctx, origin, store, nil)))
 	path := filepath.Join(need.FastDir(t), "clone")
 	unlocked, err := Encrypt(ctx, store, options.Encryption)
 	must(t, err, errOf(Clone(ctx, unlocked, path, &PullOptions{Keep: KeepRead})))
@@ -204,7 +205,7 @@ func TestAScatteredPartOfAnEncryptedBucketCostsLittleAndIsVerified(t *testing.T)
 		data[i]++
 	}
 	bad.write(pack, data)
-	report, _ := db.Tree().Export(ctx, 0, need.FastDir(t), &stardust.ExportOptions{Exclude: []string{"f*", "!f8"}})
+	report, _ := db.Tree().Export(ctx, "/", need.FastDir(t), &stardust.ExportOptions{Exclude: []string{"f*", "!f8"}})
 	if report.Created > 0 || report.Failed == 0 {
 		t.Errorf("of changed files, %d were written and %d failed", report.Created, report.Failed)
 	}
@@ -214,10 +215,10 @@ func TestFilesThatFailGiveUpTheirRoomInThePlan(t *testing.T) {
 	need.SlowUnderWine(t)
 	store, origin, out := newStore(), newDB(t), need.FastDir(t)
 	files := fstest.MapFS{"blocked/large": {Data: noise.Bytes(1, 100<<20)}, "last": {Data: []byte("after all windows")}}
-	must(t, errOf(origin.Tree().Import(t.Context(), files, 0, nil)), errOf(Push(t.Context(), origin, store, nil)))
+	must(t, errOf(origin.Tree().Import(t.Context(), files, "/", nil)), errOf(Push(t.Context(), origin, store, nil)))
 	must(t, os.WriteFile(filepath.Join(out, "blocked"), nil, 0o600))
 	tree := lazyReader(t, cloneKeeping(t, store, KeepRead), store)
-	report, err := tree.Export(t.Context(), 0, out, nil)
+	report, err := tree.Export(t.Context(), "/", out, nil)
 	if !status.HasCode(err, stardust.CodeIncomplete) || report.Created != 1 {
 		t.Fatalf("%d files were written, want the last alone: %v", report.Created, err)
 	}
@@ -230,7 +231,7 @@ func TestTheFirstGCAfterABackupMovesNoContent(t *testing.T) {
 	db, err := Open(t.Context(), store, filepath.Join(need.FastDir(t), "db"), &LiveOptions{Database: withObjects(false)})
 	must(t, err)
 	defer db.Close()
-	must(t, errOf(db.Tree().Import(t.Context(), smallFiles(7000, 100), 0, nil)))
+	must(t, errOf(db.Tree().Import(t.Context(), smallFiles(7000, 100), "/", nil)))
 	forget(t, db.DB, 1)
 	report, err := GC(t.Context(), store, nil)
 	if err != nil || report.Named <= collect.MaxTinyPacks || store.packs.Load() > 0 {
@@ -252,7 +253,7 @@ func TestSimulationOfRestores(t *testing.T) {
 				name := fmt.Sprint("f", random.IntN(6))
 				files[name] = &fstest.MapFile{Data: writePatchwork(t, random, filepath.Join(source, name))}
 			}
-			must(t, errOf(origin.Tree().Import(t.Context(), os.DirFS(source), 0, nil)))
+			must(t, errOf(origin.Tree().Import(t.Context(), os.DirFS(source), "/", nil)))
 			forget(t, origin, 1)
 			must(t, errOf(Push(t.Context(), origin, store, &PushOptions{packSize: 3 << 20})))
 			db := openDB(t, cloneKeeping(t, store, keep))
@@ -298,9 +299,9 @@ func TestWhatAnInterruptedUploadLeftIsCounted(t *testing.T) {
 	put(t, db.DB, "whole", noise.Bytes(1, 5<<20))
 	upload, err := db.Tree().Upload()
 	must(t, err, errOf(upload.Write(noise.Bytes(2, 40<<20))), upload.Close())
-	left, errLeft := db.UnfinishedBytes(ctx)
+	left, errLeft := (*core.DB)(db.DB).UnfinishedBytes(ctx)
 	must(t, errLeft, errOf(db.Forget(ctx, &stardust.ForgetOptions{Unnamed: true})))
-	after, err := db.UnfinishedBytes(ctx)
+	after, err := (*core.DB)(db.DB).UnfinishedBytes(ctx)
 	if err != nil || left == 0 || after != 0 {
 		t.Errorf("%d bytes were left and %d after the forget, want some and none: %v", left, after, err)
 	}
@@ -331,7 +332,7 @@ func TestARestoreDownloadsNoChunkThatIsOnItsDisk(t *testing.T) {
 	image := noise.Bytes(1, size+1)
 	files := fstest.MapFS{"vm1": {Data: image[:size], Mode: 0o644}, "vm2": {Data: image, Mode: 0o644}}
 	store, origin := &packBytes{packReads: packReads{Store: newStore()}}, newDB(t)
-	must(t, errOf(origin.Tree().Import(t.Context(), files, 0, nil)), errOf(Push(t.Context(), origin, store, nil)))
+	must(t, errOf(origin.Tree().Import(t.Context(), files, "/", nil)), errOf(Push(t.Context(), origin, store, nil)))
 	tree, out := lazyReader(t, cloneKeeping(t, store, KeepRead), store), t.TempDir()
 	restore := func(what string, most int64) {
 		t.Helper()
@@ -359,7 +360,7 @@ func TestARestoreOverARottedFileDownloadsWhatDiffers(t *testing.T) {
 	image := noise.Bytes(1, 4*chunk.Max)
 	files := fstest.MapFS{"disk": {Data: image, Mode: 0o644, ModTime: rescueEpoch}}
 	store, origin := &packBytes{packReads: packReads{Store: newStore()}}, newDB(t)
-	must(t, errOf(origin.Tree().Import(t.Context(), files, 0, nil)), errOf(Push(t.Context(), origin, store, nil)))
+	must(t, errOf(origin.Tree().Import(t.Context(), files, "/", nil)), errOf(Push(t.Context(), origin, store, nil)))
 	out, rotted := t.TempDir(), slices.Clone(image)
 	copy(rotted[len(image)/2:], "four")
 	local := filepath.Join(out, "disk")
@@ -374,7 +375,7 @@ func TestARestoreTrustsNoLocalChunk(t *testing.T) {
 	image := noise.Bytes(1, 2<<20)
 	files := fstest.MapFS{"a": {Data: image, Mode: 0o644, ModTime: rescueEpoch}, "b": {Data: image, Mode: 0o644}}
 	store, origin := newStore(), newDB(t)
-	must(t, errOf(origin.Tree().Import(t.Context(), files, 0, nil)), errOf(Push(t.Context(), origin, store, nil)))
+	must(t, errOf(origin.Tree().Import(t.Context(), files, "/", nil)), errOf(Push(t.Context(), origin, store, nil)))
 	out := t.TempDir()
 	impostor := filepath.Join(out, "a") // it has the size and the time of the real one
 	must(t, os.WriteFile(impostor, make([]byte, len(image)), 0o644), os.Chtimes(impostor, rescueEpoch, rescueEpoch))

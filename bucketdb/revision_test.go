@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/db/replica"
 	"github.com/stardustdb/stardust/internal/storage/digest"
 	"github.com/stardustdb/stardust/internal/testing/need"
@@ -137,7 +138,7 @@ func TestTagsTravel(t *testing.T) {
 		}
 	}
 	same("pushed back")
-	if revision, err := file.TagRevision("theirs"); err != nil || revision != 1 {
+	if revision, err := (*core.DB)(file).TagRevision("theirs"); err != nil || revision != 1 {
 		t.Errorf("%d, %v", revision, err)
 	}
 }

@@ -14,7 +14,9 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/history/replay"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/objectstore"
@@ -125,7 +127,7 @@ func (w *hosts) write(ctx context.Context, h *host, name string) string {
 
 func (w *hosts) textsOf(db *stardust.DB) texts {
 	all := texts{}
-	for entry, err := range db.Tree().Walk(0) {
+	for entry, err := range db.Tree().Walk("/") {
 		if w.must(err); entry.Record.Kind == stardust.KindFile {
 			all[entry.Path] = w.written[entry.Record.Digest]
 		}
@@ -136,7 +138,7 @@ func (w *hosts) textsOf(db *stardust.DB) texts {
 func (w *hosts) step(h *host) {
 	ctx := w.t.Context()
 	name, secret := fmt.Sprint("f", w.rand.IntN(4)), fmt.Sprint("secret", w.rand.IntN(3))
-	node, absent := h.db.Tree().Resolve(name)
+	node, absent := nodes.Resolve(h.db.Tree(), name)
 	switch n := w.rand.IntN(20); {
 	case n < 3:
 		w.write(ctx, h, name)
@@ -149,7 +151,7 @@ func (w *hosts) step(h *host) {
 		_, err := h.db.Tree().Move(node.Entity, 0, to, 0, false)
 		w.must(err)
 	case n < 9:
-		w.must(h.db.Run(ctx, &stardust.RunOptions{Command: "import", Host: h.name, Destinations: []string{"/" + h.name}}, func(ctx context.Context) error {
+		w.must((*core.DB)(h.db).Run(ctx, &core.RunOptions{Command: "import", Host: h.name, Destinations: []string{"/" + h.name}}, func(ctx context.Context) error {
 			h.nights = append(h.nights, w.write(ctx, h, h.name+"/dump"))
 			return nil
 		}))
@@ -242,7 +244,7 @@ func (w *hosts) judge(h *host, own, now texts, conflicts []replay.Conflict) stri
 }
 
 func (w *hosts) mustLackPurged(db *stardust.DB) {
-	for t, err := range db.Transactions(0) {
+	for t, err := range db.Tree().Commits(0) {
 		w.must(err)
 		for _, f := range t.Facts {
 			if name, _ := f.Value.(string); w.purged[name] {
@@ -263,12 +265,12 @@ func (w *hosts) judgeEnd() {
 		w.fail("a clone has %v, want %v", got, w.shared)
 	}
 	for _, h := range w.hosts {
-		node, err := db.Tree().Resolve(h.name + "/dump")
+		node, err := nodes.Resolve(db.Tree(), h.name+"/dump")
 		if errors.Is(err, stardust.StatusNotFound) && len(h.nights) == 0 {
 			continue
 		}
 		w.must(err)
-		versions, err := db.Tree().History(node.Entity)
+		versions, err := nodes.History(db.Tree(), node.Entity)
 		w.must(err)
 		for _, night := range h.nights[max(0, len(h.nights)-keptNights):] {
 			if !slices.ContainsFunc(versions, func(v stardust.Version) bool { return w.read(db, v.Digest) == night }) {

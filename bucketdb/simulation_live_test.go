@@ -23,7 +23,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/lease"
 	"github.com/stardustdb/stardust/internal/base/clock"
 	"github.com/stardustdb/stardust/internal/base/status"
-	"github.com/stardustdb/stardust/internal/inside"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 	"github.com/stardustdb/stardust/internal/testing/storetest"
@@ -263,7 +263,7 @@ func simulateProgress(c *cluster, h *registerHistory) {
 	c.within(bound, "a write that changes nothing", func() error { return m.Tree().Delete("none", &stardust.DeleteOptions{IfExists: true}) })
 	c.within(bound+10*time.Second, "an exclusive transaction of ten seconds", func() error { return errOf(m.nextNumber(10 * time.Second)) })
 	c.within(2*bound+3*time.Second, "a slow transaction that retries", func() error {
-		return errOf(inside.Of(m.Tree()).RetryBatch(func(b *stardust.Batch) error { return errOf(countUp(b, 1500*time.Millisecond)) }))
+		return errOf(nodes.RetryBatch(m.Tree(), func(b *stardust.Batch) error { return errOf(countUp(b, 1500*time.Millisecond)) }))
 	})
 	for range 6 {
 		m := machines[c.draw(len(machines))]

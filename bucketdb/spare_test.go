@@ -73,7 +73,7 @@ func mustUnlock(t *testing.T, store objectstore.Store, with *stardust.Encryption
 func filesIn(t *testing.T, db *stardust.DB) map[string][]byte {
 	t.Helper()
 	files := make(map[string][]byte)
-	for entry, err := range db.Tree().Walk(0) {
+	for entry, err := range db.Tree().Walk("/") {
 		if err != nil {
 			t.Fatal(err)
 		}

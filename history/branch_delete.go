@@ -7,7 +7,8 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/status"
-	"github.com/stardustdb/stardust/internal/inside"
+	"github.com/stardustdb/stardust/internal/db/core"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 // DeleteBranchOptions are the options of [DeleteBranch]. A nil pointer means the zero value.
@@ -16,7 +17,7 @@ type DeleteBranchOptions struct {
 	Force bool
 }
 
-// DeleteBranch removes a branch's directory and its tag in one commit, which [Undo] takes back. It returns that revision.
+// DeleteBranch removes a branch's directory and its tag in one commit, which [TakeBack] takes back. It returns that revision.
 // A branch that is too large for one commit loses its path and its tag in the first of several.
 //
 // It returns StatusConflict with [CodeUnmerged] unless [BranchInfo.Unmerged] is zero, StatusNotFound for a missing path,
@@ -52,8 +53,8 @@ func DeleteBranchInBatch(ctx context.Context, db *stardust.DB, batch *stardust.B
 // editBranches commits what change adds to a graph's batch, and returns the revision. It also removes the abandoned
 // tags. It tries again after a conflict.
 func editBranches(ctx context.Context, db *stardust.DB, change func(*branchGraph) error) (int64, error) {
-	result, err := inside.Of(db.Tree().WithContext(ctx)).RetryBatch(func(b *stardust.Batch) error {
-		inside.Of(b).MakeSeparable() // a replay has rules of its own for branches
+	result, err := nodes.RetryBatch(db.Tree().WithContext(ctx), func(b *stardust.Batch) error {
+		(*core.Batch)(b).MakeSeparable() // a replay has rules of its own for branches
 		g, err := graphInBatch(ctx, db, b)
 		if err != nil {
 			return err
@@ -89,7 +90,7 @@ func (g *branchGraph) discard(at string, options *DeleteBranchOptions, vacate fu
 
 // checkMerged refuses a branch with unmerged changes. It makes the batch conflict with later changes of the branch.
 func (g *branchGraph) checkMerged(at string, directory int64) error {
-	isEdited, err := inside.Of(g.batch).RequireUnchangedTree(at)
+	isEdited, err := (*core.Batch)(g.batch).RequireUnchangedTree(at)
 	if isEdited {
 		return conflictError(CodeUnmerged, "the transaction has edited the branch %q; force its removal", at)
 	}

@@ -9,8 +9,10 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/treepath"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/history/reads"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 // BranchInfo describes a branch.
@@ -32,7 +34,7 @@ type BranchInfo struct {
 //
 // It returns the errors of reading a tree, and is safe for concurrent use.
 func Branches(ctx context.Context, db *stardust.DB) ([]BranchInfo, error) {
-	unpin, err := db.PinHistory(ctx)
+	unpin, err := (*core.DB)(db).PinHistory(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -92,7 +94,7 @@ func (g *branchGraph) countUnmerged(branch *tree.Tag) (count int) {
 		g.Fail(errHead)
 		return 0
 	case reads.IsForgotten(errBase), reads.IsAbsent(errBase), branch.Target != nil && !hasTarget:
-		for _, err := range head.tree.Walk(head.entity) {
+		for _, err := range nodes.Walk(head.tree, head.entity) {
 			g.Fail(err)
 			count++
 		}

@@ -62,19 +62,21 @@ type ChangesOptions struct {
 	Scope Scope
 	// Limit bounds the list; zero lists all. Without a scope, counting the unlisted changes costs next to nothing.
 	Limit int
+	// OmitUnchanged makes [Runs] leave out the entries that have changed nothing in the scope, such as those of tags.
+	OmitUnchanged bool
 }
 
 // ChangesOf returns what a transaction did. For a forgotten transaction it returns the changes that remain in the
 // log, with the paths of the next kept revision.
 //
 // It returns the errors of reading a tree. It is safe for concurrent use.
-func ChangesOf(ctx context.Context, db *stardust.DB, t *stardust.Transaction, options *ChangesOptions) (Changes, error) {
+func ChangesOf(ctx context.Context, db *stardust.DB, t *stardust.Commit, options *ChangesOptions) (Changes, error) {
 	return readConsistently(ctx, db, func() (Changes, error) {
 		changes, err := changesOf(ctx, db, t, options)
 		if !errors.Is(err, stardust.StatusNotFound) {
 			return changes, err
 		}
-		left, err := reads.TransactionAt(db, t.ID) // a forget or a purge has changed the transaction since the caller read it
+		left, err := reads.CommitAt(db, t.ID) // a forget or a purge has changed the transaction since the caller read it
 		if err != nil || left.ID == 0 {
 			return Changes{Counts: make(map[Action]int)}, err
 		}
@@ -82,7 +84,7 @@ func ChangesOf(ctx context.Context, db *stardust.DB, t *stardust.Transaction, op
 	})
 }
 
-func changesOf(ctx context.Context, db *stardust.DB, t *stardust.Transaction, options *ChangesOptions) (Changes, error) {
+func changesOf(ctx context.Context, db *stardust.DB, t *stardust.Commit, options *ChangesOptions) (Changes, error) {
 	var o ChangesOptions
 	if options != nil {
 		o = *options
@@ -143,7 +145,7 @@ func changesOf(ctx context.Context, db *stardust.DB, t *stardust.Transaction, op
 }
 
 // addAttributesOf adds the names of the attributes that a transaction wrote to the listed nodes.
-func (all *Changes) addAttributesOf(t *stardust.Transaction) {
+func (all *Changes) addAttributesOf(t *stardust.Commit) {
 	actions := make(map[int64]Action)
 	for i := range all.List {
 		c := &all.List[i]
@@ -175,7 +177,7 @@ func (all *Changes) addAttributes(more map[int64][]string) {
 
 // addMoveOfAncestor reports the scope's top node as created or removed, if a move of one of its ancestors has brought the
 // node to the scope's path or taken it away. told has the entities whose changes are counted already.
-func (all *Changes) addMoveOfAncestor(t *stardust.Transaction, before, after *scopeView, told map[int64]bool, limit int) error {
+func (all *Changes) addMoveOfAncestor(t *stardust.Commit, before, after *scopeView, told map[int64]bool, limit int) error {
 	old, errOld := before.top()
 	now, errNow := after.top()
 	err := cmp.Or(errOld, errNow)
@@ -206,7 +208,7 @@ func (all *Changes) addMoveOfAncestor(t *stardust.Transaction, before, after *sc
 // hasMovedAncestor reports whether a transaction is the reason why a node, which may be nil, has its path in one view
 // and not in the other. Several forgotten transactions may lie between the views, and only one must tell of the
 // difference. That is the one which gave the nearest moved directory its name, or else its parent.
-func hasMovedAncestor(t *stardust.Transaction, node *stardust.Record, in, other *scopeView) (bool, error) {
+func hasMovedAncestor(t *stardust.Commit, node *stardust.Record, in, other *scopeView) (bool, error) {
 	if node == nil {
 		return false, nil
 	}
@@ -233,7 +235,7 @@ const unknownParent = -1
 
 // changesFromFacts reads from a transaction's facts what it did to each entity. Entities and revisions
 // come from one sequence, so an entity above the previous revision is new.
-func changesFromFacts(t *stardust.Transaction, previous int64) []Change {
+func changesFromFacts(t *stardust.Commit, previous int64) []Change {
 	var changes []Change
 	positions := make(map[int64]int)
 	for i := range t.Facts {

@@ -20,7 +20,7 @@ func TestCommitsOfADirectoryCostNothingForThoseElsewhere(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			revisions = append(revisions, c.Transaction.ID)
+			revisions = append(revisions, c.Commit.ID)
 			for _, change := range c.Changes.List {
 				lines = append(lines, fmt.Sprint(change.Action, " ", change.Path))
 			}
@@ -32,7 +32,7 @@ func TestCommitsOfADirectoryCostNothingForThoseElsewhere(t *testing.T) {
 		t.Errorf("%d commits were read", len(read))
 	}
 	var all []int64
-	for transaction := range db.Transactions(0) {
+	for transaction := range db.Tree().Commits(0) {
 		all = append(all, transaction.ID)
 	}
 	slices.Reverse(all)

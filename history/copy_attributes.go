@@ -8,6 +8,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/internal/history/reads"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 // attributesOfCopy returns the attributes to write with the copy of a node. there is the node that has the copy's path.
@@ -25,7 +26,7 @@ func (c *copier) attributesOfCopy(job *copyJob, node *sourceNode, at string, the
 	if isNew {
 		return c.withLastProtectedValues(&node.Record, write)
 	}
-	present, err := reads.Written(c.now.PathAttributes(at))
+	present, err := reads.Written(c.now.Attributes(at))
 	if err != nil {
 		return nil, err
 	}
@@ -75,7 +76,7 @@ func lastAttributes(ctx context.Context, db *stardust.DB, now stardust.Tree, ent
 		return present, err
 	}
 	return readConsistently(ctx, db, func() (attributes.Set, error) {
-		versions, err := now.History(entity)
+		versions, err := nodes.History(now, entity)
 		if err != nil {
 			return nil, err
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 func TestDeletionsAreWhatWasRemovedAndIsStillGone(t *testing.T) {
@@ -27,7 +28,7 @@ func TestDeletionsAreWhatWasRemovedAndIsStillGone(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if was, err := treeAt(t, db, d.At).Resolve(d.From); err != nil || was != d.Record {
+			if was, err := nodes.Resolve(treeAt(t, db, d.At), d.From); err != nil || was != d.Record {
 				t.Errorf("%s is not at revision %d: %v", d.From, d.At, err)
 			}
 			lines = append(lines, fmt.Sprint(d.Path, " from ", d.From))
@@ -96,7 +97,7 @@ func (db *timed) play(steps string) {
 func (db *timed) files() string {
 	db.t.Helper()
 	var files []string
-	for entry, err := range db.Tree().Walk(0) {
+	for entry, err := range db.Tree().Walk("/") {
 		db.must(err)
 		if entry.Record.Kind == stardust.KindFile {
 			content, err := fs.ReadFile(db.Tree().FS(), entry.Path)
@@ -210,7 +211,7 @@ func TestAScopeGetsNothingBackThatWasDeletedOutsideIt(t *testing.T) {
 			if strings.Contains(paths, "secret") || len(list) == 0 {
 				t.Fatalf("listed %q", paths)
 			}
-			if _, err := treeAt(t, db.DB, list[0].At).Resolve("in" + list[0].From + "/secret"); err == nil {
+			if _, err := nodes.Resolve(treeAt(t, db.DB, list[0].At), "in"+list[0].From+"/secret"); err == nil {
 				t.Errorf("revision %d has the secret", list[0].At)
 			}
 			if _, err := history.RestoreDeleted(t.Context(), db.DB, []string{"in/p/d/secret"}, scope); !errors.Is(err, stardust.StatusNotFound) {

@@ -9,6 +9,7 @@ import (
 	"github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/internal/base/treepath"
 	"github.com/stardustdb/stardust/internal/history/reads"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 // AttributeFile is the attribute with a node's permissions, owner and the like.
@@ -31,7 +32,7 @@ func (d *Difference) Path() string { return cmp.Or(d.After, d.Before).Path }
 // snapshots', and returns the differences in the order of a walk. A node that moved and
 // changed has two. What went along with a directory that is listed as moved is not listed, nor a modification
 // time alone. The differences hold all at once: each Before is a path of the old tree, and each After one of the new.
-// Memory and time grow with what changed, not with the trees; see [stardust.Tree.Compare].
+// Memory and time grow with what changed, not with the trees.
 //
 // It returns StatusNotFound when neither tree has the path, and the errors of reading a tree.
 // It is safe for concurrent use.
@@ -44,7 +45,7 @@ func Diff(before, after stardust.Tree, path string) ([]Difference, error) {
 		return nil, err
 	}
 	c := comparison{before: before, after: after}
-	for pair, err := range after.Compare(before, path) {
+	for pair, err := range nodes.Compare(after, before, path) {
 		if err != nil {
 			return nil, err
 		}
@@ -98,8 +99,8 @@ func (c *comparison) differingAttributes(old, now int64) ([]string, error) {
 	}
 	differing := attributes.DifferingNames(was, is)
 	if slices.Contains(differing, AttributeFile) {
-		was, errOld := c.before.FileAttributes(old)
-		is, errNew := c.after.FileAttributes(now)
+		was, errOld := nodes.FileAttributes(c.before, old)
+		is, errNew := nodes.FileAttributes(c.after, now)
 		if err := cmp.Or(errOld, errNew); err != nil {
 			return nil, err
 		}

@@ -12,8 +12,4 @@
 //     [CopyInBatch] copies within a transaction.
 //   - [Branch] makes a copy to try changes in, and [Merge] publishes those. [Branches] lists the branches, and
 //     [DeleteBranch] discards one. Each has a form for a transaction, such as [MergeInBatch].
-//
-// It reads and writes a database only through package stardust. Besides small helpers from internal/base, it imports
-// internal/db/tree, to mark the commit that restores what an unfinished run left incomplete, to follow swaps and to read tags.
-// It imports internal/db/commit and internal/inside to move the tag of a branch in the commit of its merge.
 package history

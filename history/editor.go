@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/core"
 )
 
 // A copy commits whenever it has collected this many nodes, or this many bytes of attributes and paths.
@@ -50,8 +51,8 @@ func newBatchEditor() *editor {
 
 // withEditor commits the edits that plan adds. If they take several commits, those are a run. If named is true, the
 // log shows the run's command for a single commit too.
-func withEditor(ctx context.Context, db *stardust.DB, run stardust.RunOptions, named bool, plan func(*editor) error) error {
-	return db.Run(ctx, &run, func(inRun context.Context) error {
+func withEditor(ctx context.Context, db *stardust.DB, run core.RunOptions, named bool, plan func(*editor) error) error {
+	return (*core.DB)(db).Run(ctx, &run, func(inRun context.Context) error {
 		e := &editor{inRun: db.Tree().WithContext(inRun), committed: make(map[int]func(stardust.Record))}
 		commit := func(ctx context.Context) error { return e.commit(db.Tree().WithContext(ctx)) }
 		e.commitRest = func() error {
@@ -59,7 +60,7 @@ func withEditor(ctx context.Context, db *stardust.DB, run stardust.RunOptions, n
 			case e.hasCommittedPart:
 				return commit(inRun)
 			case named && len(e.edits) > 0:
-				return db.Run(ctx, &stardust.RunOptions{Command: run.Command, Stepwise: true}, commit)
+				return (*core.DB)(db).Run(ctx, &core.RunOptions{Command: run.Command, Stepwise: true}, commit)
 			}
 			return commit(ctx)
 		}
@@ -80,11 +81,12 @@ func (e *editor) afterCommit(committed func(stardust.Record)) {
 // addCopy adds the edit that makes the node at a path a copy of a source node. The options say what
 // must be there now.
 func (e *editor) addCopy(from *sourceNode, to string, linked bool, options stardust.PutOptions) (err error) {
-	options.Attributes, err = from.attributes(linked)
+	copied, err := from.attributes(linked)
 	if err != nil {
 		return err
 	}
-	text, err := options.Attributes.JSON()
+	options.Attributes = copied
+	text, err := copied.JSON()
 	e.nodes++
 	e.bytes += len(text) + len(to)
 	if from.Record.Kind == stardust.KindFile {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -21,12 +22,12 @@ func play(t *testing.T, db *stardust.DB, steps ...string) (revisions []int64) {
 	tree := db.Tree()
 	for _, step := range steps {
 		words := append(strings.SplitN(step, " ", 3), "")
-		node, err := tree.Resolve(words[1])
+		node, err := nodes.Resolve(tree, words[1])
 		switch words[0] {
 		case "put":
 			_, err = tree.Put(words[1], strings.NewReader(words[2]), &stardust.PutOptions{Parents: true})
 		case "mv":
-			parent, _, _ := tree.MakeDirectories(strings.TrimPrefix(path.Dir(words[2]), "."))
+			parent, _, _ := nodes.MakeDirectories(tree, strings.TrimPrefix(path.Dir(words[2]), "."))
 			_, err = tree.Move(node.Entity, parent.Entity, path.Base(words[2]), 0, true)
 		case "rm":
 			err = tree.RemoveAll(node.Entity)
@@ -68,7 +69,7 @@ func want(t *testing.T, got []string, want ...string) {
 
 func changesFrom(t *testing.T, db *stardust.DB, from int64, options *history.ChangesOptions) (lines []string) {
 	t.Helper()
-	for transaction, err := range db.Transactions(from) {
+	for transaction, err := range db.Tree().Commits(from) {
 		changes, failed := history.ChangesOf(t.Context(), db, &transaction, options)
 		if err := errors.Join(err, failed); err != nil {
 			t.Fatal(err)
@@ -148,7 +149,7 @@ func describe(t *testing.T, db *stardust.DB, scope string, versions []history.Ve
 	t.Helper()
 	var parts []string
 	for _, v := range versions {
-		if there, err := treeAt(t, db, v.Since).Resolve(scope + v.Path); err != nil || there != v.Record || v.Time.IsZero() {
+		if there, err := nodes.Resolve(treeAt(t, db, v.Since), scope+v.Path); err != nil || there != v.Record || v.Time.IsZero() {
 			t.Errorf("%s at %d: %+v, %v", v.Path, v.Since, there, err)
 		}
 		parts = append(parts, fmt.Sprint(v.Path, " ", v.Size, map[bool]string{true: " removed"}[v.Removed]))
@@ -165,7 +166,7 @@ func TestAScopeHasTheVersionsThatWereInIt(t *testing.T) {
 			t.Errorf("in %q: %q, %v", scope, got, err)
 		}
 	}
-	now, _ := db.Tree().Resolve("in/d/f")
+	now, _ := nodes.Resolve(db.Tree(), "in/d/f")
 	versions, err := history.EntityVersions(t.Context(), db, now.Entity, history.Scope{})
 	if got := describe(t, db, "", versions); err != nil || got != "/tmp 4,/in/d/f 4" {
 		t.Errorf("of the entity: %q, %v", got, err)
@@ -220,11 +221,11 @@ func TestRestoreMergesAndCopyDoesNot(t *testing.T) {
 func TestACopyOfSeveralCommitsIsWhole(t *testing.T) {
 	need.SlowUnderWine(t)
 	db := empty(t)
-	nodes := []stardust.NewNode{{Name: "top"}}
+	created := []stardust.NewNode{{Name: "top"}}
 	for i := 1; i < stardust.MaxNodes; i++ {
-		nodes = append(nodes, stardust.NewNode{Name: fmt.Sprint(i), Under: max(1, i-i%3)})
+		created = append(created, stardust.NewNode{Name: fmt.Sprint(i), Under: max(1, i-i%3)})
 	}
-	if _, err := db.Tree().Create(nodes...); err != nil {
+	if _, err := db.Tree().Create(created...); err != nil {
 		t.Fatal(err)
 	}
 	play(t, db, "put top/z/z/z 1")
@@ -233,8 +234,8 @@ func TestACopyOfSeveralCommitsIsWhole(t *testing.T) {
 		t.Fatalf("%+v, %v", report, err)
 	}
 	paths := func(top string) (list []string) {
-		record, _ := db.Tree().Resolve(top)
-		for entry := range db.Tree().Walk(record.Entity) {
+		record, _ := nodes.Resolve(db.Tree(), top)
+		for entry := range nodes.Walk(db.Tree(), record.Entity) {
 			list = append(list, entry.Path)
 		}
 		return list

@@ -25,6 +25,7 @@ import (
 	"github.com/stardustdb/stardust/internal/history/follow"
 	"github.com/stardustdb/stardust/internal/history/reads"
 	"github.com/stardustdb/stardust/internal/history/saves"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 // lineageSearch is a search for the versions of a file.
@@ -81,7 +82,7 @@ func (l *lineageSearch) pathHistory(path string) (*searchedPath, error) {
 	if known := l.pasts[path]; known != nil {
 		return known, nil
 	}
-	past, err := l.tree.PathHistory(0, path)
+	past, err := nodes.HistoryOfPath(l.tree, 0, path)
 	if err != nil {
 		return nil, err
 	}
@@ -194,7 +195,7 @@ func (l *lineageSearch) originsOf(directory string) ([]moveOrigin, error) {
 
 // originOf returns the path that a node had before it arrived at another. moved is false if the node was created on
 // arrival.
-func (l *lineageSearch) originOf(arrival stardust.PathVersion) (earlier moveOrigin, moved bool, err error) {
+func (l *lineageSearch) originOf(arrival nodes.PathVersion) (earlier moveOrigin, moved bool, err error) {
 	before, err := l.db.KeptBefore(arrival.Since)
 	if err != nil {
 		return moveOrigin{}, false, err
@@ -216,7 +217,7 @@ func (l *lineageSearch) becameAnotherFile(stays []follow.Stay, revision int64) (
 	if left.Removed || left.Until == 0 || left.Until > revision {
 		return false, nil
 	}
-	own, err := l.tree.History(left.Record.Entity)
+	own, err := nodes.History(l.tree, left.Record.Entity)
 	if err != nil {
 		return false, err
 	}
@@ -242,7 +243,7 @@ func (l *lineageSearch) addLaterVersions(last follow.Stay) error {
 	if v.Until == 0 || v.Removed {
 		return nil
 	}
-	own, err := l.tree.History(v.Record.Entity)
+	own, err := nodes.History(l.tree, v.Record.Entity)
 	if err != nil {
 		return err
 	}

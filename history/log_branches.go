@@ -21,7 +21,7 @@ type LoggedMerge struct {
 }
 
 // mergesOf returns the merges that a transaction tells of, after the kept revision previous.
-func mergesOf(t *stardust.Transaction, previous int64, before, after *scopeView) (merges []LoggedMerge, _ error) {
+func mergesOf(t *stardust.Commit, previous int64, before, after *scopeView) (merges []LoggedMerge, _ error) {
 	var mark tree.Merge
 	for _, f := range t.Facts {
 		if value, isSet := f.Value.(*stardust.Document); isSet && f.Entity == 0 && f.Attribute == tree.AttributeMerge {
@@ -77,11 +77,11 @@ func tagsByRevision(tags []tree.Tag) map[int64][]string {
 // EditedTags returns the names of the tags that the entry's last commit has set or removed. If that commit has made,
 // merged or deleted a branch, the branch's tag is left out.
 func (e *Entry) EditedTags() []string {
-	names := e.Transaction.TagNames()
+	names := reads.TagNames(&e.Commit)
 	if e.Changes.Total == 0 && e.Changes.Merges == nil {
 		return names
 	}
-	for _, f := range e.Transaction.Facts {
+	for _, f := range e.Commit.Facts {
 		name, isTag := strings.CutPrefix(f.Attribute, tree.TagPrefix)
 		var tag tree.Tag
 		if value, isSet := f.Value.(*stardust.Document); isTag && (!isSet || value.Decode(&tag) != nil || tag.Branch != 0) {

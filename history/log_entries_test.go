@@ -8,6 +8,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 )
 
@@ -72,17 +73,17 @@ func checkLogOfPath(t *testing.T, db *stardust.DB, at string, kept []int64, seed
 		entity   int64
 	}
 	told := make(map[event]int)
-	for entry, err := range history.RunsWithChanges(t.Context(), db, 0, &history.ChangesOptions{Scope: history.Scope{Path: at}}) {
+	for entry, err := range history.Runs(t.Context(), db, 0, &history.ChangesOptions{Scope: history.Scope{Path: at}, OmitUnchanged: true}) {
 		kit.Must(t, err)
 		for _, c := range entry.Changes.List {
-			told[event{entry.Transaction.ID, c.Action, c.Record.Entity}]++
+			told[event{entry.Commit.ID, c.Action, c.Record.Entity}]++
 		}
 	}
 	var before stardust.Record
 	for _, revision := range kept[1:] {
 		then, err := db.AsOf(revision)
 		kit.Must(t, err)
-		now, _ := then.Tree().Resolve(at)                          // zero if the path is free
+		now, _ := nodes.Resolve(then.Tree(), at)                   // zero if the path is free
 		isTold := func(action history.Action, entity int64) bool { // a node that stays within the path has moved
 			count := told[event{revision, action, entity}]
 			return entity == 0 || count == 1 || count == 0 && told[event{revision, history.Moved, entity}] > 0

@@ -117,7 +117,7 @@ func TestAMergeHasItsMessage(t *testing.T) {
 	merged, err := history.Merge(t.Context(), m.db, "try", "app", history.MergeOptions{Message: "reviewed"})
 	kit.Must(t, err)
 	var messages []string
-	for transaction, err := range m.db.Transactions(merged.Commit) {
+	for transaction, err := range m.db.Tree().Commits(merged.Commit) {
 		kit.Must(t, err)
 		messages = append(messages, transaction.Message())
 	}

@@ -296,7 +296,7 @@ func (p *played) undo(merge int64, source *line, isWhole bool) {
 	}
 	for _, revision := range undone {
 		p.Log("undo", revision)
-		kit.Must(p, history.Undo(p.Context(), p.db, revision, nil))
+		kit.Must(p, kit.ErrorOf(history.TakeBack(p.Context(), p.db, revision, nil)))
 	}
 	p.edit(source)
 }
@@ -386,7 +386,7 @@ func (p *played) step() {
 	case verb == 11:
 		p.forget(1)
 	case verb == 12:
-		kit.Must(p, history.Undo(p.Context(), p.db, p.do("rm "+l.path), nil))
+		kit.Must(p, kit.ErrorOf(history.TakeBack(p.Context(), p.db, p.do("rm "+l.path), nil)))
 	case verb < 15 && len(takers) > 0:
 		p.try(l, p.pick(takers))
 	default:

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/history/follow"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 // pathAfterRename returns the relative path under which the target has a node that the source has removed, and that the
@@ -25,7 +26,7 @@ func (p *mergePlan) pathAfterRename(n *mergedNode) string {
 		if at != n.from && i > 0 {
 			at = g.renamedIn(p.targetAndAncestors[0], at, n.kind, &p.files)
 		}
-		if at != n.from && p.targetNode(at, n.kind) != nil && p.NodeOrNil(p.head.tree.Resolve(p.head.path+at)) == nil {
+		if at != n.from && p.targetNode(at, n.kind) != nil && p.NodeOrNil(nodes.Resolve(p.head.tree, p.head.path+at)) == nil {
 			return at
 		}
 	}
@@ -39,7 +40,7 @@ func (g *branchGraph) renamedIn(directory int64, at string, kind stardust.Record
 	if !exists || directory < 0 { // the batch itself has made a directory with a negative entity
 		return at
 	}
-	past, err := g.committed.PathHistory(directory, at)
+	past, err := nodes.HistoryOfPath(g.committed, directory, at)
 	g.Fail(err)
 	versions := past.Versions()
 	if len(versions) == 0 {

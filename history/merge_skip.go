@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/bmatcuk/doublestar/v4"
+
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 func (m *merge) parseSkippedPaths() error {
@@ -33,7 +35,7 @@ func (m *merge) parseSkippedPaths() error {
 // is accepted, since a job may always skip what only some of its branches have.
 func (p *mergePlan) refuseSkippedPatterns(changed []string) error {
 	for i, at := range p.skip {
-		has := func(s side) bool { return p.NodeOrNil(s.tree.Resolve(s.path+at)) != nil }
+		has := func(s side) bool { return p.NodeOrNil(nodes.Resolve(s.tree, s.path+at)) != nil }
 		if slices.ContainsFunc([]side{p.head, p.base, {tree: p.graph.committed, path: p.target}}, has) {
 			continue
 		}

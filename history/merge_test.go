@@ -14,6 +14,8 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/internal/db/core"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
@@ -55,7 +57,7 @@ func mergeAndUndo[T any](t *testing.T, db *stardust.DB, see func(*testing.T, *st
 	wantDifferences(t, merged.Changes, things, thingsOf(t, db.Tree()))
 	again, _ := history.Merge(t.Context(), db, "try", "app", options)
 	if merged.Commit != 0 {
-		kit.Must(t, history.Undo(t.Context(), db, merged.Commit, nil))
+		kit.Must(t, kit.ErrorOf(history.TakeBack(t.Context(), db, merged.Commit, nil)))
 	}
 	want(t, []string{inApp(t, db), fmt.Sprint(again.Commit)}, before, "0")
 	return options.Skip, result
@@ -267,8 +269,8 @@ func TestOneOfRacingBranchesGetsTheTag(t *testing.T) {
 	}
 	racers.Wait()
 	left := strings.Fields(contents(t, db))
-	tagged, errTag := db.TagRevision("fork")
-	branch, err := db.Tree().Resolve(left[len(left)-2])
+	tagged, errTag := (*core.DB)(db).TagRevision("fork")
+	branch, err := nodes.Resolve(db.Tree(), left[len(left)-2])
 	if errTag != nil || err != nil || len(left) != 4 || branch.Revision != tagged {
 		t.Errorf("%q are left, and the tag is at %d: %v, %v", left, tagged, errTag, err)
 	}
@@ -281,7 +283,7 @@ func TestLargeBranchesAndMergesAreWholeOrNothing(t *testing.T) {
 	whole := contents(t, db)
 	fork, err := history.Branch(t.Context(), db, "app", "try", "fork")
 	kit.Must(t, err)
-	_, err = treeAt(t, db, fork-1).Resolve("try")
+	_, err = nodes.Resolve(treeAt(t, db, fork-1), "try")
 	if err == nil {
 		t.Error("a part of the branch could be edited before its tag")
 	}

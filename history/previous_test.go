@@ -8,6 +8,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/internal/db/core"
 )
 
 func TestPreviousIsTheStateBeforeTheLatestChange(t *testing.T) {
@@ -15,7 +16,7 @@ func TestPreviousIsTheStateBeforeTheLatestChange(t *testing.T) {
 	// night is a run of two commits into d, which is cut short if it fails.
 	night := func(text string, fails error) int64 {
 		t.Helper()
-		err := db.Run(t.Context(), &stardust.RunOptions{Destinations: []string{"d"}}, func(ctx context.Context) error {
+		err := (*core.DB)(db).Run(t.Context(), &core.RunOptions{Destinations: []string{"d"}}, func(ctx context.Context) error {
 			for _, name := range []string{"d/a", "d/b"} {
 				if _, err := db.Tree().WithContext(ctx).Put(name, strings.NewReader(text), &stardust.PutOptions{Parents: true}); err != nil {
 					return err

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/internal/db/core"
 )
 
 // commitAt returns a database with a commit at each time, and their revisions.
@@ -76,7 +77,7 @@ func TestATimestampNamesItsRevision(t *testing.T) {
 	}
 	db, revisions := commitAt(t, times...)
 	for _, want := range revisions {
-		committed, err := db.RevisionTime(want)
+		committed, err := (*core.DB)(db).RevisionTime(want)
 		if err != nil {
 			t.Fatal(err)
 		}

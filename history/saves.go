@@ -8,6 +8,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/history/follow"
 	"github.com/stardustdb/stardust/internal/history/saves"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 // Saves says what became of a file that programs have saved as new nodes.
@@ -26,7 +27,7 @@ type Saves struct {
 //
 // It returns the errors of reading a tree, and is safe for concurrent use.
 func FollowSaves(db *stardust.DB, path string, entity, after int64, now time.Time) (found Saves, _ error) {
-	past, err := db.Tree().PathHistory(0, path)
+	past, err := nodes.HistoryOfPath(db.Tree(), 0, path)
 	if err != nil {
 		return found, err
 	}
@@ -62,7 +63,7 @@ type Revival struct {
 // had that content by then. after returns that revision, and is called only if it matters. A directory has no revival.
 //
 // It returns the errors of reading a tree and those of after, and is safe for concurrent use.
-func FindRevival(db *stardust.DB, past stardust.PathHistory, entity int64, after func() (int64, error)) (Revival, error) {
+func FindRevival(db *stardust.DB, past nodes.PathHistory, entity int64, after func() (int64, error)) (Revival, error) {
 	all := follow.SplitIntoStays(past.Versions())
 	last := len(all) - 1
 	for last >= 0 && all[last][0].Record.Entity != entity {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/history/reads"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 // Scope is the part of the history that a caller may see. The zero value is all of it.
@@ -81,7 +82,7 @@ func (v *scopeView) find(entity int64) (*locatedNode, error) {
 
 // top returns the node at the scope's path, or nil.
 func (v *scopeView) top() (*stardust.Record, error) {
-	record, err := v.tree.Resolve(v.scope.Path)
+	record, err := nodes.Resolve(v.tree, v.scope.Path)
 	if !v.visible || reads.IsAbsent(err) || errors.Is(err, stardust.StatusInvalidArgument) { // a file may be in the way
 		return nil, nil
 	}

@@ -28,7 +28,7 @@ func commit(t *testing.T, batch *stardust.Batch, edits string) int64 {
 		case "put":
 			kit.Must(t, batch.WriteFile(words[1], []byte(words[2]), &stardust.PutOptions{Parents: true, Attributes: document(words[3])}))
 		case "patch":
-			kit.Must(t, batch.Patch(words[1], document(words[2]), 0))
+			kit.Must(t, batch.Patch(words[1], document(words[2]), nil))
 		case "mkdir":
 			kit.Must(t, batch.Mkdir(words[1], nil))
 		case "mv":
@@ -48,7 +48,7 @@ func withAttributes(t *testing.T, db *stardust.DB) string {
 	nodes := strings.Fields(contents(t, db))
 	for i, node := range nodes {
 		path, _, _ := strings.Cut(node, "=")
-		document, err := db.Tree().PathAttributes(strings.TrimSuffix(path, "/"))
+		document, err := db.Tree().Attributes(strings.TrimSuffix(path, "/"))
 		kit.Must(t, err)
 		var members map[string]json.RawMessage
 		kit.Must(t, document.Decode(&members))
@@ -103,7 +103,7 @@ func TestUndoLosesNoAttribute(t *testing.T) {
 			var last, undone int64
 			for step := range strings.SplitSeq(c.steps, "; ") {
 				if step == "undo" {
-					kit.Must(t, history.Undo(t.Context(), db, last, nil))
+					kit.Must(t, kit.ErrorOf(history.TakeBack(t.Context(), db, last, nil)))
 					continue
 				}
 				last = commit(t, db.Tree().NewBatch(nil), strings.TrimPrefix(step, "*"))
@@ -115,7 +115,7 @@ func TestUndoLosesNoAttribute(t *testing.T) {
 			if c.want == refused {
 				wanted, code = withAttributes(t, db), refused
 			}
-			err := history.Undo(t.Context(), db, undone, nil)
+			err := kit.ErrorOf(history.TakeBack(t.Context(), db, undone, nil))
 			got := withAttributes(t, db)
 			if got != wanted || codeOf(err) != code || (err == nil) != (code == "") {
 				t.Errorf("got %s, %v; want %s, %s", got, err, wanted, code)
@@ -132,7 +132,7 @@ func TestUndoPlansAgainAfterALostRace(t *testing.T) {
 			revision := commit(t, db.Tree().NewBatch(nil), `patch a {"s":2}`)
 			rival := db.Tree().NewBatch(&stardust.BatchOptions{Exclusive: true})
 			ended := make(chan error)
-			go func() { ended <- history.Undo(t.Context(), db, revision, nil) }()
+			go func() { ended <- kit.ErrorOf(history.TakeBack(t.Context(), db, revision, nil)) }()
 			synctest.Wait() // the undo has its plan, and waits for the turn
 			commit(t, rival, "patch a "+patch)
 			code := codeOf(<-ended)

@@ -11,6 +11,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history"
 	queue "github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 )
@@ -40,7 +41,7 @@ func (m *mishap) tell(steps string) {
 	m.play(t.Context(), before)
 	if hasImport {
 		during, after, _ := strings.Cut(rest, " ]")
-		kit.Must(t, m.db.Run(t.Context(), &stardust.RunOptions{Command: "import", Destinations: []string{"/d"}}, func(ctx context.Context) error {
+		kit.Must(t, (*core.DB)(m.db).Run(t.Context(), &core.RunOptions{Command: "import", Destinations: []string{"/d"}}, func(ctx context.Context) error {
 			m.play(ctx, during)
 			return nil
 		}))
@@ -293,19 +294,19 @@ func TestOnlyANumberOrLatestNamesWhatToUndo(t *testing.T) {
 func TestUndoOfARunThatNamesNoDestination(t *testing.T) {
 	cutShort := errors.New("cut short")
 	for name, c := range map[string]struct {
-		run     stardust.RunOptions
+		run     core.RunOptions
 		failure error
 		whole   bool
 		want    string
 	}{
 		"its last commit":            {failure: cutShort, want: "a=2"},
 		"all of it":                  {whole: true, want: "a=1"},
-		"a program's own undo":       {run: stardust.RunOptions{Command: "undo"}, failure: cutShort, whole: true, want: "a=1"},
-		"an undo of another history": {run: stardust.RunOptions{Command: "undo", Sources: []string{"revision 1 of 2001"}}, failure: cutShort, whole: true, want: "a=1"},
+		"a program's own undo":       {run: core.RunOptions{Command: "undo"}, failure: cutShort, whole: true, want: "a=1"},
+		"an undo of another history": {run: core.RunOptions{Command: "undo", Sources: []string{"revision 1 of 2001"}}, failure: cutShort, whole: true, want: "a=1"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := playMishap(t, "put a 1")
-			err := m.db.Run(t.Context(), &c.run, func(ctx context.Context) error {
+			err := (*core.DB)(m.db).Run(t.Context(), &c.run, func(ctx context.Context) error {
 				m.play(ctx, "import put a 2; import put b 1")
 				return c.failure
 			})
@@ -324,7 +325,7 @@ func TestUndoPlansAgainIfANodeHasGone(t *testing.T) {
 		m := playMishap(t, "put d/a 1 & put b 1; *put d/a 2 & put b 2")
 		rival := m.db.Tree().NewBatch(&stardust.BatchOptions{Exclusive: true})
 		ended := make(chan error)
-		go func() { ended <- history.Undo(t.Context(), m.db, m.marked, nil) }()
+		go func() { ended <- kit.ErrorOf(history.TakeBack(t.Context(), m.db, m.marked, nil)) }()
 		synctest.Wait() // the undo has its plan, and waits for the turn
 		commit(t, rival, "rm d")
 		kit.Must(t, <-ended)

@@ -28,6 +28,7 @@ import (
 	"github.com/stardustdb/stardust/internal/base/treepath"
 	"github.com/stardustdb/stardust/internal/history/follow"
 	"github.com/stardustdb/stardust/internal/history/reads"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 // undoneNode is a file or directory that the undone commit has changed. All paths are absolute.
@@ -144,7 +145,7 @@ func (u *undoPlan) replacementOf(old *stardust.Entry) int64 {
 	if swapped != 0 || old.Record.Kind != stardust.KindFile {
 		return swapped
 	}
-	saved := u.NodeOrNil(u.after.Resolve(old.Path))
+	saved := u.NodeOrNil(nodes.Resolve(u.after, old.Path))
 	if saved == nil || saved.Kind != stardust.KindFile {
 		return 0
 	}
@@ -202,10 +203,10 @@ func (u *undoPlan) isInScope(at string) bool { return at != u.top && isWithin(at
 // its path stands for the missing one if nothing tells them apart.
 func (u *undoPlan) planMissingNode(n *undoneNode) {
 	after := &n.after.Record
-	other := u.NodeOrNil(u.now.Resolve(n.after.Path))
+	other := u.NodeOrNil(nodes.Resolve(u.now, n.after.Path))
 	isReplaced := other != nil && other.Entity > u.revision && other.Kind == after.Kind && u.byPresent[other.Entity] == nil
 	if isReplaced && n.before == nil { // an earlier part of this undo may have brought back what the path had
-		former := u.NodeOrNil(u.before.Resolve(n.after.Path))
+		former := u.NodeOrNil(nodes.Resolve(u.before, n.after.Path))
 		isReplaced = former == nil || !follow.SameKindAndContent(former, other)
 	}
 	switch {
@@ -227,9 +228,9 @@ func (u *undoPlan) planMissingNode(n *undoneNode) {
 // other. If other has the same explicit attributes, it counts as the same file. If it has only some
 // of the values that the commit wrote, that is a conflict, since nobody can tell.
 func (u *undoPlan) planPatchOfReplaced(n *undoneNode, other *stardust.Record) {
-	before := u.Attributes(u.before.Attributes(n.before.Record.Entity)).Explicit()
-	after := u.Attributes(u.after.Attributes(n.after.Record.Entity)).Explicit()
-	present := u.Attributes(u.now.Attributes(other.Entity)).Explicit()
+	before := u.Attributes(nodes.Attributes(u.before, n.before.Record.Entity)).Explicit()
+	after := u.Attributes(nodes.Attributes(u.after, n.after.Record.Entity)).Explicit()
+	present := u.Attributes(nodes.Attributes(u.now, other.Entity)).Explicit()
 	isStillThere := func(name string) bool { return after[name] != nil && slices.Equal(after[name], present[name]) }
 	switch {
 	case len(after) > 0 && after.Equal(present):
@@ -268,15 +269,15 @@ func (u *undoPlan) addConflictAt(at, undone, later string) {
 
 // attributeMergeFor returns the merge that takes back the commit's changes of a present node's attributes.
 func (u *undoPlan) attributeMergeFor(n *undoneNode) attributes.Merge {
-	m := attributes.Merge{Present: u.Attributes(u.now.Attributes(n.present.Record.Entity))}
+	m := attributes.Merge{Present: u.Attributes(nodes.Attributes(u.now, n.present.Record.Entity))}
 	if n.before != nil {
-		m.Wanted = u.Attributes(u.before.Attributes(n.before.Record.Entity))
+		m.Wanted = u.Attributes(nodes.Attributes(u.before, n.before.Record.Entity))
 	}
 	if n.after == nil {
 		m.Wanted = m.Wanted.Explicit()
 		return m
 	}
-	m.Base = u.Attributes(u.after.Attributes(n.after.Record.Entity))
+	m.Base = u.Attributes(nodes.Attributes(u.after, n.after.Record.Entity))
 	isSuccessor := n.before != nil && n.present.Record.Entity != n.after.Record.Entity
 	for _, name := range attributes.NamesIn(m.Base, m.Wanted) {
 		wentWithOldNode := isSuccessor && m.Base[name] != nil && m.Present[name] == nil

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
@@ -72,7 +73,7 @@ func TestUndoTakesBackOneCommitOrNothing(t *testing.T) {
 			if c.after != "" {
 				play(t, db, c.after)
 			}
-			err := history.Undo(t.Context(), db, revisions[len(revisions)-1], &history.UndoOptions{Path: c.path})
+			err := kit.ErrorOf(history.TakeBack(t.Context(), db, revisions[len(revisions)-1], &history.UndoOptions{Path: c.path}))
 			if got := contents(t, db); got != c.want || codeOf(err) != c.code || (err == nil) != (c.code == "") {
 				t.Errorf("got %q, %v; want %q, %s", got, err, c.want, c.code)
 			}
@@ -83,18 +84,18 @@ func TestUndoTakesBackOneCommitOrNothing(t *testing.T) {
 func TestUndoTakesBackAttributesOnce(t *testing.T) {
 	db := empty(t)
 	revisions := play(t, db, "put a 1", "patch a {look {color red}}", `patch a {look {size 2} stardust/file {mtime "2020-01-01T00:00:00Z"}}`, "patch a {later true}")
-	if err := history.Undo(t.Context(), db, revisions[2], nil); err != nil {
+	if err := kit.ErrorOf(history.TakeBack(t.Context(), db, revisions[2], nil)); err != nil {
 		t.Fatal(err)
 	}
-	node, _ := db.Tree().Resolve("a")
-	attributes, err := db.Attributes(node.Entity)
+	node, _ := nodes.Resolve(db.Tree(), "a")
+	attributes, err := nodes.LatestAttributes(db, node.Entity)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if text, _ := attributes.JSON(); !strings.Contains(string(text), `"later":true,"look":{"color":"red"}`) || strings.Contains(string(text), "mtime") {
 		t.Errorf("the attributes are %s", text)
 	}
-	if err := history.Undo(t.Context(), db, revisions[2], nil); codeOf(err) != history.CodeNothingToUndo {
+	if err := kit.ErrorOf(history.TakeBack(t.Context(), db, revisions[2], nil)); codeOf(err) != history.CodeNothingToUndo {
 		t.Errorf("the second time: %v", err)
 	}
 }
@@ -133,7 +134,7 @@ func TestALargeUndoIsRefusedWholeAndFinishedAfterAnInterruption(t *testing.T) {
 	whole := contents(t, db)
 	mistake := commit(t, db.Tree().NewBatch(nil), "rm d & mv a b & put a 2")
 	play(t, db, "put d/18 other", "put d/19 other")
-	refused, ok := errors.AsType[*history.ConflictError](history.Undo(t.Context(), db, mistake, nil))
+	refused, ok := errors.AsType[*history.ConflictError](kit.ErrorOf(history.TakeBack(t.Context(), db, mistake, nil)))
 	if !ok {
 		t.Fatal("no conflict")
 	}

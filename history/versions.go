@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/history/reads"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 // Version is a file or directory as it was for some revisions.
@@ -43,7 +45,7 @@ func Versions(ctx context.Context, db *stardust.DB, path string, scope Scope) ([
 // readConsistently runs a search of several reads so that no forget takes effect between them. It may run the search more than
 // once.
 func readConsistently[T any](ctx context.Context, db *stardust.DB, search func() (T, error)) (found T, err error) {
-	err = db.ReadHistory(ctx, func() (err error) {
+	err = (*core.DB)(db).ReadHistory(ctx, func() (err error) {
 		found, err = search()
 		return err
 	})
@@ -51,10 +53,10 @@ func readConsistently[T any](ctx context.Context, db *stardust.DB, search func()
 }
 
 // EntityVersions returns the versions of one node under all of its names, the oldest first.
-// It returns the errors of [stardust.Tree.History], and is safe for concurrent use.
+// It returns StatusNotFound if no node ever had the entity, and is safe for concurrent use.
 func EntityVersions(ctx context.Context, db *stardust.DB, entity int64, scope Scope) ([]Version, error) {
 	return readConsistently(ctx, db, func() ([]Version, error) {
-		own, err := db.Tree().WithContext(ctx).History(entity)
+		own, err := nodes.History(db.Tree().WithContext(ctx), entity)
 		if err != nil {
 			return nil, err
 		}
@@ -73,7 +75,7 @@ func LastVersions(ctx context.Context, db *stardust.DB, path string, isEnough fu
 		if err != nil {
 			return nil, err
 		}
-		var later stardust.PathVersion
+		var later nodes.PathVersion
 		for v, err := range reads.Backward(past) {
 			isInPlace := v.Since == v.Record.Revision && v.Until == later.Since && v.Record.Entity == cmp.Or(later.Record.Entity, v.Record.Entity)
 			if err != nil || !isInPlace {
@@ -90,7 +92,7 @@ func LastVersions(ctx context.Context, db *stardust.DB, path string, isEnough fu
 	return last, last != nil, err
 }
 
-func versionAtPath(v stardust.PathVersion) Version {
+func versionAtPath(v nodes.PathVersion) Version {
 	return Version{Version: stardust.Version{Record: v.Record, Until: v.Until, Removed: v.Removed}, Since: v.Since}
 }
 

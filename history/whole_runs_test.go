@@ -8,13 +8,15 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/internal/db/core"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 )
 
 // backUp makes a run into /d, with another writer's steps after its first commit, and returns its last revision.
 func backUp(t *testing.T, db *stardust.DB, text string, others ...string) int64 {
 	t.Helper()
-	kit.Must(t, db.Run(t.Context(), &stardust.RunOptions{Command: text, Destinations: []string{"/d"}}, func(ctx context.Context) error {
+	kit.Must(t, (*core.DB)(db).Run(t.Context(), &core.RunOptions{Command: text, Destinations: []string{"/d"}}, func(ctx context.Context) error {
 		for _, path := range []string{"d/sub/a", "d/b", "d/" + text} {
 			_, err := db.Tree().WithContext(ctx).Put(path, strings.NewReader(text), &stardust.PutOptions{Parents: true})
 			kit.Must(t, err)
@@ -40,12 +42,12 @@ func runsAt(t *testing.T, db *stardust.DB, path string, before int64) []string {
 		if run.Run != nil {
 			line += " " + run.Run.Command
 		}
-		incomplete, err := history.IsIncomplete(db, run.Transaction.ID, path)
+		incomplete, err := history.IsIncomplete(db, run.Commit.ID, path)
 		kit.Must(t, err)
 		if incomplete {
 			line += " incomplete"
 		}
-		return append([]string{line}, runsAt(t, db, path, run.Transaction.ID)...)
+		return append([]string{line}, runsAt(t, db, path, run.Commit.ID)...)
 	}
 	return nil
 }
@@ -74,14 +76,14 @@ func TestARunIsTheDifferenceBetweenTwoKeptStates(t *testing.T) {
 		logged = append(logged, fmt.Sprint(entry.Changes.Total, " ", entry.Run.Command))
 	}
 	want(t, logged, "5 good", "4 bad")
-	kit.Must(t, history.Undo(t.Context(), db, bad, &history.UndoOptions{Run: true}))
+	kit.Must(t, kit.ErrorOf(history.TakeBack(t.Context(), db, bad, &history.UndoOptions{Run: true})))
 	want(t, []string{contents(t, db)}, "d/ d/b=good d/good=good d/sub/ d/sub/a=good elsewhere=1 later=2")
 }
 
 func TestAnUndoTakesNoForgottenCommitOfAnother(t *testing.T) {
 	db := empty(t)
 	play(t, db, "put f 1", "put f 2")
-	kit.Must(t, db.Run(t.Context(), &stardust.RunOptions{Command: "put", Stepwise: true}, func(ctx context.Context) error {
+	kit.Must(t, (*core.DB)(db).Run(t.Context(), &core.RunOptions{Command: "put", Stepwise: true}, func(ctx context.Context) error {
 		_, err := db.Tree().WithContext(ctx).Put("f", strings.NewReader("3"), nil)
 		return err
 	}))
@@ -89,17 +91,17 @@ func TestAnUndoTakesNoForgottenCommitOfAnother(t *testing.T) {
 	kit.Must(t, err)
 	_, err = db.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 1})
 	kit.Must(t, err)
-	want(t, []string{codeOf(history.Undo(t.Context(), db, now.Revision(), &history.UndoOptions{Run: true}))}, stardust.CodeForgotten)
+	want(t, []string{codeOf(kit.ErrorOf(history.TakeBack(t.Context(), db, now.Revision(), &history.UndoOptions{Run: true})))}, stardust.CodeForgotten)
 }
 
 func TestUndoOfARunKeepsOthersWork(t *testing.T) {
 	db, whole := empty(t), &history.UndoOptions{Run: true}
 	backUp(t, db, "good")
-	kit.Must(t, history.Undo(t.Context(), db, backUp(t, db, "bad", "put d/other 1"), whole))
+	kit.Must(t, kit.ErrorOf(history.TakeBack(t.Context(), db, backUp(t, db, "bad", "put d/other 1"), whole)))
 	want(t, []string{contents(t, db)}, "d/ d/b=good d/good=good d/other=1 d/sub/ d/sub/a=good")
-	kit.Must(t, history.Undo(t.Context(), db, backUp(t, db, "bad", "patch d/sub/a {by them}"), whole))
+	kit.Must(t, kit.ErrorOf(history.TakeBack(t.Context(), db, backUp(t, db, "bad", "patch d/sub/a {by them}"), whole)))
 	want(t, []string{withAttributes(t, db)}, `d/ d/b=good d/good=good d/other=1 d/sub/ d/sub/a=good{"by":"them"}`)
-	err := history.Undo(t.Context(), db, backUp(t, db, "bad", "put d/sub/a theirs"), whole)
+	err := kit.ErrorOf(history.TakeBack(t.Context(), db, backUp(t, db, "bad", "put d/sub/a theirs"), whole))
 	want(t, []string{codeOf(err)}, history.CodeChangedSince)
 }
 
@@ -118,7 +120,7 @@ func TestAnExactCopyLeavesNothingElse(t *testing.T) {
 func TestAWholeStateThatComesBackIsComplete(t *testing.T) {
 	db := empty(t)
 	cut := func(text string) (last stardust.Record) {
-		_ = db.Run(t.Context(), &stardust.RunOptions{Destinations: []string{"/d"}}, func(ctx context.Context) (err error) {
+		_ = (*core.DB)(db).Run(t.Context(), &core.RunOptions{Destinations: []string{"/d"}}, func(ctx context.Context) (err error) {
 			last, err = db.Tree().WithContext(ctx).Put("d/sub/a", strings.NewReader(text), nil)
 			kit.Must(t, err)
 			return context.Canceled
@@ -129,13 +131,15 @@ func TestAWholeStateThatComesBackIsComplete(t *testing.T) {
 		_, err := history.Copy(t.Context(), db, treeAt(t, db, at), path, path, &history.CopyOptions{Merge: true, Exact: true, Revision: at})
 		kit.Must(t, err)
 	}
-	undo := func(at int64) { kit.Must(t, history.Undo(t.Context(), db, at, &history.UndoOptions{Run: true})) }
+	undo := func(at int64) {
+		kit.Must(t, kit.ErrorOf(history.TakeBack(t.Context(), db, at, &history.UndoOptions{Run: true})))
+	}
 	good := backUp(t, db, "good")
 	undo(backUp(t, db, "bad"))
 	half := cut("half").Revision
-	unfinished, err := db.UnfinishedRuns(half)
+	unfinished, err := (*core.DB)(db).UnfinishedRuns(half)
 	kit.Must(t, err)
-	_, err = treeAt(t, db, unfinished[0].LastFinished).Resolve("d/bad")
+	_, err = nodes.Resolve(treeAt(t, db, unfinished[0].LastFinished), "d/bad")
 	if err == nil {
 		t.Error("the undone backup is advised")
 	}
@@ -146,7 +150,7 @@ func TestAWholeStateThatComesBackIsComplete(t *testing.T) {
 	undo(cut("once more").Revision)
 	play(t, db, "put d/later 1")
 	want(t, runsAt(t, db, "d", 0)[:8], "1", "1 undo", "1  incomplete", "1 restore", "1 undo incomplete", "1  incomplete", "1 restore incomplete", "1 restore incomplete")
-	for commit, err := range db.Transactions(half) {
+	for commit, err := range db.Tree().Commits(half) {
 		kit.Must(t, err)
 		run := commit.Run()
 		if run != nil && run.Stepwise && len(run.Destinations)+len(run.Files) > 0 {

@@ -126,7 +126,7 @@ type Part struct {
 	Size   int64 // zero when unknown
 	// LastModified is when the part was uploaded; set by ListParts only.
 	LastModified time.Time
-	// Headers are those of the bucket's answer to a part with [WithPart]. The S3 driver names the
+	// Headers are those of the bucket's answer to a part that the S3 endpoint has forwarded. The S3 driver names the
 	// checksums among them when it completes the upload.
 	Headers S3Headers
 }

@@ -19,3 +19,6 @@ const (
 	// TypeWAL SSTs hold the write-ahead log, under wal/.
 	TypeWAL = slateformat.TypeWAL
 )
+
+// ErrNoDatabase means that a path has no manifest.
+var ErrNoDatabase = slateformat.ErrNoDatabase

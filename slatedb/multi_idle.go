@@ -196,7 +196,7 @@ func (m *MultiPolicy) isGone(ctx context.Context, handle mirror.Handle, d *datab
 	ctx, cancel := context.WithTimeout(ctx, maxTidyInterval) // other databases wait for their turn
 	defer cancel()
 	_, err := slateformat.FirstWithManifest(ctx, handle.ListRemote, []objectstore.Path{d.policy.state.view().root})
-	return errors.Is(err, slateformat.ErrNoDatabase)
+	return errors.Is(err, ErrNoDatabase)
 }
 
 // isRecent reports whether less than Selection.IdleAfter has passed since a time of MultiPolicy.now.

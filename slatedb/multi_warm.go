@@ -28,7 +28,7 @@ func (m *MultiPolicy) Warm(ctx context.Context, handle mirror.Handle) error {
 	}
 	roots := append(m.namedRoots(), found...)
 	if len(roots) == 0 {
-		return fmt.Errorf("%w under a root that matches %q", slateformat.ErrNoDatabase, m.selection.Roots)
+		return fmt.Errorf("%w under a root that matches %q", ErrNoDatabase, m.selection.Roots)
 	}
 	return m.warm(ctx, handle, roots)
 }

@@ -65,8 +65,8 @@ func (p *Policy) doubtDatabase(ctx context.Context, handle mirror.Handle, own *f
 
 // recordPollResult records for [Policy.Err] how a poll for the newest manifest has ended.
 func (p *Policy) recordPollResult(ctx context.Context, err error) (failed bool) {
-	p.foundNoDatabase.Store(errors.Is(err, slateformat.ErrNoDatabase))
-	if err == nil || errors.Is(err, slateformat.ErrNoDatabase) || ctx.Err() != nil {
+	p.foundNoDatabase.Store(errors.Is(err, ErrNoDatabase))
+	if err == nil || errors.Is(err, ErrNoDatabase) || ctx.Err() != nil {
 		p.followErr.Store(nil)
 		return false
 	}
@@ -107,14 +107,14 @@ func (p *Policy) observeLatest(ctx context.Context, handle mirror.Handle, known 
 		}
 		return handle.GetRemote(ctx, last.Meta.Path)
 	})
-	if follows && errors.Is(err, slateformat.ErrNoDatabase) { // a listing that lags must not cost the copies
+	if follows && errors.Is(err, ErrNoDatabase) { // a listing that lags must not cost the copies
 		last = slateformat.Stored{known.newest.ID, objectstore.ObjectMeta{Path: slateformat.ManifestPath(from.Root, known.newest.ID)}}
 		data, err = handle.GetRemote(ctx, last.Meta.Path)
 	}
 	switch {
 	case errors.Is(err, errUnchanged):
 		return nil
-	case errors.Is(err, slateformat.ErrNoDatabase):
+	case errors.Is(err, ErrNoDatabase):
 		p.state.forgetOrphan(func(gone sstSet) { p.release(handle, gone, false) })
 		return fmt.Errorf("%w under %q", err, string(from.Root))
 	case follows && !known.newer(last.ID) && (errors.Is(err, objectstore.ErrNotFound) || err == nil && sha256.Sum256(data) != known.digest):
@@ -134,7 +134,7 @@ var errUnchanged = errors.New("the manifest is listed as when it was read")
 // resolveRoot finds out which of the candidate roots the database has. Without a manifest the root stays unknown.
 func (p *Policy) resolveRoot(ctx context.Context, handle mirror.Handle) error {
 	root, err := slateformat.FirstWithManifest(ctx, handle.ListRemote, p.state.view().candidateRoots)
-	if errors.Is(err, slateformat.ErrNoDatabase) {
+	if errors.Is(err, ErrNoDatabase) {
 		return nil
 	}
 	if err == nil {

@@ -43,7 +43,8 @@ type PolicyOptions struct {
 	// Logger gets what an operator may want to know; nil discards it.
 	Logger *slog.Logger
 	// Root is the name under which its program opens the database, or its root
-	// (see [RootOf]). nil means the root of the first manifest or compactions
+	// (SlateDB percent-encodes some bytes of a name, so "bücher" has the root "b%C3%BCcher").
+	// nil means the root of the first manifest or compactions
 	// object seen. An empty root means that the database fills the whole store.
 	Root *objectstore.Path
 	// PathTags derives the tags of calls that have none from their paths. It

@@ -82,7 +82,7 @@ func TestMemoryComesBack(t *testing.T) {
 	check("an upload whose disk failed")
 
 	ctx, cancel := context.WithCancel(t.Context())
-	canceled, err := db.Objects().WithContext(ctx).Upload()
+	canceled, err := stardust.Objects(db.Tree().WithContext(ctx)).Upload()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -133,11 +133,11 @@ func TestMemoryComesBack(t *testing.T) {
 	}
 	check("a check")
 	tree := fstest.MapFS{"a": {Data: noise.Bytes(5, 18<<20)}, "d": {Mode: fs.ModeDir | 0o755}, "d/b": {Data: []byte("b")}}
-	if _, err := db.Tree().Import(t.Context(), tree, 0, nil); err != nil {
+	if _, err := db.Tree().Import(t.Context(), tree, "/", nil); err != nil {
 		t.Fatal(err)
 	}
 	check("an import")
-	if _, err := db.Tree().Export(t.Context(), 0, t.TempDir(), nil); err != nil {
+	if _, err := db.Tree().Export(t.Context(), "/", t.TempDir(), nil); err != nil {
 		t.Fatal(err)
 	}
 	check("an export")
@@ -165,7 +165,7 @@ func TestACanceledImportLeavesNoSpaceTaken(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	_, err = db.Tree().Import(ctx, tree, 0, &stardust.ImportOptions{Workers: 2, Progress: func(p stardust.Progress) {
+	_, err = db.Tree().Import(ctx, tree, "/", &stardust.ImportOptions{Workers: 2, Progress: func(p stardust.Progress) {
 		if p.Bytes > 18<<20 {
 			cancel()
 		}

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/storage/chunk"
 	"github.com/stardustdb/stardust/internal/testing/access"
 	"github.com/stardustdb/stardust/internal/testing/need"
@@ -57,7 +58,7 @@ func TestOnlyAFileThatWasReadTwiceComesFromMemory(t *testing.T) {
 
 		u.expectFile("twice", twice)
 		buffer := make([]byte, size)
-		u.must(u.Tree().ReadInto("twice", buffer))
+		u.must(nodes.ReadInto(u.Tree(), "twice", buffer))
 		clear(buffer)
 		u.expectFile("twice", twice)
 		for range 3 { // so what failed does not enter the cache
@@ -225,7 +226,7 @@ func TestCachedRowsTakeFromTheBudgetAndGiveWayToAnUpload(t *testing.T) {
 	}
 	readAll := func() {
 		for i := range files {
-			r, err := tree.Resolve(strconv.Itoa(i))
+			r, err := nodes.Resolve(tree, strconv.Itoa(i))
 			if err != nil || r.Name != strconv.Itoa(i) {
 				t.Fatalf("file %d is %+v: %v", i, r, err)
 			}

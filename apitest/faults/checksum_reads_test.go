@@ -10,6 +10,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/status"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
@@ -56,12 +57,12 @@ func TestWhatCopiesContentIsNotFooledByAReadByChecksum(t *testing.T) {
 		file, err := tree.OpenFile("f")
 		kit.Must(t, err, errorOf(tree.ReadFile("f")), errorOf(io.Copy(io.Discard, file)), errorOf(file.ReadAt(part, 0)))
 
-		file.VerifyDigests()
+		(*core.Stream)(file.Reader).VerifyDigests()
 		peeked, err := tree.NewBatch(nil).Peek("f")
 		kit.Must(t, err)
 		wantDamage(t, errorOf(file.ReadAt(part, 0)), errorOf(peeked.ReadAt(part, 0)), errorOf(load(db, digestOf(data))),
 			errorOf(tree.PutJoined("g", []stardust.Digest{digestOf(data)}, nil)), db.Backup(t.Context(), need.FastDir(t)+"/backup", nil))
-		exported, err := tree.Export(t.Context(), 0, need.FastDir(t), nil)
+		exported, err := tree.Export(t.Context(), "/", need.FastDir(t), nil)
 		if !status.HasCode(err, stardust.CodeIncomplete) || exported.Failed != 1 || checkClean(db) == nil {
 			t.Errorf("the export or the check passes: %+v, %v", exported, err)
 		}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 )
@@ -78,7 +79,7 @@ func (x *exhibit) read(db *stardust.DB, failed func(what string, err error) erro
 	x.histories, x.attributes = make(map[int64][]stardust.Version), make(map[int64]string)
 	var judged []error
 	fail := func(what string, err error) { judged = append(judged, failed(what, err)) }
-	for entry, err := range db.Tree().Walk(0) {
+	for entry, err := range db.Tree().Walk("/") {
 		if err != nil {
 			fail("walk", err)
 			x.entries = nil
@@ -87,20 +88,20 @@ func (x *exhibit) read(db *stardust.DB, failed func(what string, err error) erro
 		x.entries = append(x.entries, entry)
 	}
 	for entity := int64(1); entity <= 123; entity++ {
-		versions, err := db.Tree().History(entity)
+		versions, err := nodes.History(db.Tree(), entity)
 		switch {
 		case err == nil:
 			x.histories[entity] = versions
 		case !(errors.Is(err, stardust.StatusNotFound) && entity >= 122): // ids of transactions
 			fail("history", err)
 		}
-		if attributes, err := db.Attributes(entity); err == nil {
+		if attributes, err := nodes.LatestAttributes(db, entity); err == nil {
 			x.attributes[entity] = attributes.String()
 		} else if !(errors.Is(err, stardust.StatusNotFound) && (entity >= 122 || entity == 5)) {
 			fail("attributes", err)
 		}
 	}
-	for transaction, err := range db.Transactions(0) {
+	for transaction, err := range db.Tree().Commits(0) {
 		if err != nil {
 			fail("transactions", err)
 			x.transactions = nil
@@ -112,7 +113,7 @@ func (x *exhibit) read(db *stardust.DB, failed func(what string, err error) erro
 	return errors.Join(judged...)
 }
 
-func describeTransaction(t *stardust.Transaction) string {
+func describeTransaction(t *stardust.Commit) string {
 	text := fmt.Sprint(t.ID)
 	for _, f := range t.Facts {
 		text += fmt.Sprintf(" %d %s %v %v", f.Entity, f.Attribute, f.Value, f.Retracted)

@@ -28,7 +28,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/inside"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 	"github.com/stardustdb/stardust/internal/storage/container"
 	"github.com/stardustdb/stardust/internal/testing/access"
@@ -736,7 +736,7 @@ func (w *worker) write(name string) error {
 	case "exclusive":
 		transact = tree.Exclusively
 	case "retrying":
-		transact = inside.Of(tree).RetryBatch
+		transact = func(fn func(*stardust.Batch) error) (stardust.BatchResult, error) { return nodes.RetryBatch(tree, fn) }
 	}
 	tries := 0
 	_, err := transact(func(b *stardust.Batch) error {

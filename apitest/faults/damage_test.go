@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/db/payload"
 	"github.com/stardustdb/stardust/internal/storage/btree"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
@@ -481,7 +482,7 @@ func TestOffsetsBeyond32Bits(t *testing.T) {
 
 func checkManifestCount(ctx context.Context, db *stardust.DB, digest stardust.Digest, want int) error {
 	n := 0
-	for _, err := range db.Tree().WithContext(ctx).Chunks(digest) {
+	for _, err := range core.Tree(db.Tree().WithContext(ctx)).Chunks(digest) {
 		if err != nil {
 			return err
 		}
@@ -516,7 +517,7 @@ func TestWalksAndExportsGoOnPastDamage(t *testing.T) {
 			}
 			opened++
 			files, lost := make(map[string]stardust.Digest), make(map[string]bool)
-			for entry, err := range db.Tree().Walk(0) {
+			for entry, err := range db.Tree().Walk("/") {
 				name := strings.Trim(entry.Path, "/")
 				switch {
 				case errors.Is(err, stardust.StatusEvaluationFailed):
@@ -579,7 +580,7 @@ func named(lost map[string]bool, name string) bool {
 func (a *archive) exportDamaged(t *testing.T, db *stardust.DB, to string, files map[string]stardust.Digest) {
 	t.Helper()
 	defer os.RemoveAll(to)
-	report, err := db.Tree().Export(t.Context(), 0, to, nil)
+	report, err := db.Tree().Export(t.Context(), "/", to, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,6 +15,7 @@ import (
 	"filippo.io/age"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/storage/container"
 	"github.com/stardustdb/stardust/internal/testing/access"
 	"github.com/stardustdb/stardust/internal/testing/need"
@@ -167,14 +168,14 @@ func TestAPlainFileIsNotTakenForAnEncryptedOne(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer encrypted.Close()
-	if err := opensWith(s.path, &stardust.Encryption{Like: encrypted}); codeOfError(err) != stardust.CodeNotEncrypted {
+	if err := opensWith(s.path, &stardust.Encryption{Like: (*core.DB)(encrypted)}); codeOfError(err) != stardust.CodeNotEncrypted {
 		t.Errorf("like an encrypted one: %v", err)
 	}
 	if err := s.open(); err != nil {
 		t.Fatal(err)
 	}
 	defer s.close()
-	if _, err := s.db.AddPassphrase("x", ""); codeOfError(err) != stardust.CodeNotEncrypted || s.db.Encrypted() {
+	if _, err := s.db.AddPassphrase("x", ""); codeOfError(err) != stardust.CodeNotEncrypted || (*core.DB)(s.db).Encrypted() {
 		t.Errorf("a key for it: %v", err)
 	}
 }

@@ -297,7 +297,7 @@ func TestAnExportThatFailsRemovesNoLastCopy(t *testing.T) {
 	for _, name := range []string{"old", "new/old"} {
 		dir := need.FastDir(t)
 		u.must(nil, os.CopyFS(dir, fstest.MapFS{name: {Data: data}}))
-		if report, err := u.Tree().Export(t.Context(), 0, dir, &stardust.ExportOptions{Delete: true}); !status.HasCode(err, stardust.CodeIncomplete) || report.Failed != 1 {
+		if report, err := u.Tree().Export(t.Context(), "/", dir, &stardust.ExportOptions{Delete: true}); !status.HasCode(err, stardust.CodeIncomplete) || report.Failed != 1 {
 			t.Errorf("%+v, %v", report, err)
 		}
 		u.read(filepath.Join(dir, name))

@@ -21,7 +21,9 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/internal/base/clock"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/db/engine"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/storage/container"
 	"github.com/stardustdb/stardust/internal/testing/access"
 	"github.com/stardustdb/stardust/internal/testing/kit"
@@ -291,7 +293,7 @@ func (r *stepsRun) nameByDigest() {
 }
 
 func (r *stepsRun) holdInScratch() {
-	content, scratch := r.oldContent(), r.db.NewScratch()
+	content, scratch := r.oldContent(), (*core.DB)(r.db).Engine().NewScratch()
 	upload, err := r.db.Tree().WithContext(scratch.Context(r.Context())).Upload()
 	if err == nil {
 		_, err = upload.Write(content)
@@ -361,7 +363,7 @@ func (r *stepsRun) replicate() {
 func TestForgottenChunksLeaveTheCache(t *testing.T) {
 	u := newUser(t, nil)
 	u.put("f", noise.Bytes(1, 500_000))
-	record, err := u.Tree().Resolve("f")
+	record, err := nodes.Resolve(u.Tree(), "f")
 	u.must(nil, err)
 	reader, err := u.Tree().Open(record.Digest)
 	u.must(nil, err)
@@ -458,7 +460,7 @@ func TestAPassForgetsInTheGapBetweenTwoPushes(t *testing.T) {
 			unpin, err := access.Engine(u.DB).PinAll(ctx)
 			u.must(nil, err)
 			if push == 0 {
-				maintaining.Go(func() { _ = u.Maintain(ctx, nil) })
+				maintaining.Go(func() { _ = (*core.DB)(u.DB).Maintain(ctx, nil) })
 			}
 			u.must(nil, clock.Sleep(ctx, 4300*time.Millisecond))
 			unpin()
@@ -555,7 +557,7 @@ func TestNoStaleOrZeroedPageMakesAForgetTakeMore(t *testing.T) {
 		u.must(nil, u.SetTag(ctx, name, latest.Revision()))
 	}
 	dump := func(text string) {
-		u.must(nil, u.DB.Run(ctx, &stardust.RunOptions{Stepwise: true}, func(ctx context.Context) error {
+		u.must(nil, (*core.DB)(u.DB).Run(ctx, &core.RunOptions{Stepwise: true}, func(ctx context.Context) error {
 			_, err := u.Tree().WithContext(ctx).Put("dump", strings.NewReader(text), nil)
 			return err
 		}))

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/testing/access"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
@@ -310,7 +311,7 @@ func (v *volume) maintain() (stop func()) {
 	db := v.db
 	go func() {
 		defer close(done)
-		_ = db.Maintain(ctx, nil) // it ends with ctx or the database
+		_ = (*core.DB)(db).Maintain(ctx, nil) // it ends with ctx or the database
 	}()
 	access.Engine(db).ReserveDiskSpace()
 	return func() {

@@ -207,7 +207,7 @@ func stepImport(from fstest.MapFS) step {
 		for _, file := range from {
 			s.payloads[digestOf(file.Data)] = file.Data
 		}
-		report, err := s.db.Tree().Import(context.Background(), from, 0, &stardust.ImportOptions{Workers: 1}) // in a fixed order
+		report, err := s.db.Tree().Import(context.Background(), from, "/", &stardust.ImportOptions{Workers: 1}) // in a fixed order
 		if err == nil && report.Failed != 0 {
 			err = report.Problems[0].Err
 		}
@@ -219,7 +219,7 @@ func stepImport(from fstest.MapFS) step {
 // which of the payloads are published, whose bytes it reads and compares.
 func stateOf(db *stardust.DB, payloads map[stardust.Digest][]byte) (string, error) {
 	var out strings.Builder
-	for entry, err := range db.Tree().Walk(0) {
+	for entry, err := range db.Tree().Walk("/") {
 		if err != nil {
 			return "", err
 		}
@@ -229,7 +229,7 @@ func stateOf(db *stardust.DB, payloads map[stardust.Digest][]byte) (string, erro
 			return "", fmt.Errorf("file %q of %d bytes holds a payload that was never written", entry.Path, r.Size)
 		}
 	}
-	for transaction, err := range db.Transactions(0) {
+	for transaction, err := range db.Tree().Commits(0) {
 		if err != nil {
 			return "", err
 		}

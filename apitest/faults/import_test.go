@@ -76,7 +76,7 @@ func TestAnImportWhoseWorkersFailEndsOrderly(t *testing.T) {
 	}
 	for range 20 {
 		from := filesThenDirectories{make(chan struct{}, 2)}
-		_, err := db.Tree().Import(t.Context(), from, 0, &stardust.ImportOptions{Workers: 2})
+		_, err := db.Tree().Import(t.Context(), from, "/", &stardust.ImportOptions{Workers: 2})
 		if !errors.Is(err, stardust.StatusOutOfMemory) {
 			t.Fatalf("an import without memory: %v", err)
 		}
@@ -116,7 +116,7 @@ func TestAnImportFromAFileSystemThatListsNamesTwice(t *testing.T) {
 	}
 	defer db.Close()
 	from := stutter{fstest.MapFS{"a": {Data: []byte("a")}, "b": {Data: []byte("b")}, "d": {Mode: fs.ModeDir}}}
-	report, err := db.Tree().Import(t.Context(), from, 0, nil)
+	report, err := db.Tree().Import(t.Context(), from, "/", nil)
 	if !status.HasCode(err, stardust.CodeIncomplete) || report.Created != 2 || report.Failed != 3 {
 		t.Errorf("%+v, %v", report, err)
 	}

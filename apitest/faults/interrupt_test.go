@@ -23,6 +23,7 @@ import (
 	"github.com/stardustdb/stardust/internal/base/clock"
 	"github.com/stardustdb/stardust/internal/base/system"
 	"github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/db/engine"
 	"github.com/stardustdb/stardust/internal/db/retain"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
@@ -188,7 +189,7 @@ func wantNothingLeft(t *testing.T, holder, caller *stardust.DB) {
 		for kind := range container.PinTurn + 1 {
 			pins, err := access.Engine(holder).Container.Pins(kind)
 			kit.Must(t, err)
-			if kind == container.PinLease && caller.IsGuest() { // a guest has one as long as it lives
+			if kind == container.PinLease && (*core.DB)(caller).IsGuest() { // a guest has one as long as it lives
 				pins = pins[1:]
 			}
 			if len(pins) > 0 {
@@ -279,7 +280,7 @@ func (r steppingReader) Read(p []byte) (int, error) {
 
 var longCalls = map[string]longCall{
 	"compact": {run: func(ctx context.Context, c caller) error {
-		return errorOf(c.db.Compact(ctx, &stardust.CompactOptions{Progress: stepOn[stardust.CompactProgress](c)}))
+		return errorOf(c.db.Compact(ctx, &stardust.CompactOptions{Progress: stepOn[stardust.ScanProgress](c)}))
 	}},
 	"erase": {run: func(ctx context.Context, c caller) error {
 		return errorOf(c.db.Erase(ctx, "/secret", &stardust.EraseOptions{IfExists: true}))
@@ -289,16 +290,16 @@ var longCalls = map[string]longCall{
 	}},
 	"import": {run: func(ctx context.Context, c caller) error {
 		from := fstest.MapFS{"in/large": {Data: noise.Bytes(7, 5<<20)}, "in/a/b": {Data: []byte("b")}, "in/c": {Data: []byte("c")}}
-		return errorOf(c.db.Tree().Import(ctx, from, 0, &stardust.ImportOptions{Progress: stepOn[stardust.Progress](c)}))
+		return errorOf(c.db.Tree().Import(ctx, from, "/", &stardust.ImportOptions{Progress: stepOn[stardust.Progress](c)}))
 	}},
 	"export": {run: func(ctx context.Context, c caller) error {
-		return errorOf(c.db.Tree().Export(ctx, 0, c.out, &stardust.ExportOptions{Replace: true, Change: stepOn[stardust.TransferChange](c)}))
+		return errorOf(c.db.Tree().Export(ctx, "/", c.out, &stardust.ExportOptions{Replace: true, Change: stepOn[stardust.TransferChange](c)}))
 	}},
 	"backup": {run: func(ctx context.Context, c caller) error {
-		return cmp.Or(c.db.Backup(ctx, c.out, &stardust.BackupOptions{Progress: stepOn[stardust.BackupProgress](c)}), os.RemoveAll(c.out))
+		return cmp.Or(c.db.Backup(ctx, c.out, &stardust.BackupOptions{Progress: stepOn[stardust.ScanProgress](c)}), os.RemoveAll(c.out))
 	}},
 	"check": {run: func(ctx context.Context, c caller) error {
-		report, err := c.db.Check(ctx, &stardust.CheckOptions{Progress: stepOn[stardust.CheckProgress](c)})
+		report, err := c.db.Check(ctx, &stardust.CheckOptions{Progress: stepOn[stardust.ScanProgress](c)})
 		if report != nil && len(report.Problems) > 0 {
 			return fmt.Errorf("problems: %v", report.Problems)
 		}

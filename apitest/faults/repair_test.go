@@ -193,7 +193,7 @@ func TestAWriterThatWaitsForARepairGetsTheRepairedFile(t *testing.T) {
 	s := plainSession(t, im)
 	s.options.LockTimeout = time.Minute
 	var wrote chan error
-	_, err := stardust.Repair(t.Context(), s.path, &stardust.RepairOptions{Progress: func(stardust.SalvageProgress) {
+	_, err := stardust.Repair(t.Context(), s.path, &stardust.RepairOptions{Progress: func(stardust.ScanProgress) {
 		if wrote == nil {
 			wrote = make(chan error, 1)
 			go func() {

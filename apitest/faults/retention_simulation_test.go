@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/storage/container"
 	"github.com/stardustdb/stardust/internal/testing/access"
 	"github.com/stardustdb/stardust/internal/testing/need"
@@ -214,7 +215,7 @@ func (r *retentionRun) readKept(db *stardust.DB) error {
 			return err
 		}
 		for name, want := range tree.files {
-			record, err := past.Tree().Resolve(name)
+			record, err := nodes.Resolve(past.Tree(), name)
 			if err != nil {
 				return err
 			}

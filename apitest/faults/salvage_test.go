@@ -21,7 +21,9 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/db/payload"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 	"github.com/stardustdb/stardust/internal/storage/container"
 	"github.com/stardustdb/stardust/internal/storage/heap"
@@ -101,7 +103,7 @@ func newArchive(t *testing.T, count int) *archive {
 		t.Fatal(err)
 	}
 	for d := range a.payloads {
-		for c, err := range db.Tree().Chunks(d) {
+		for c, err := range core.Tree(db.Tree()).Chunks(d) {
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -137,7 +139,7 @@ func chunkRow(t *testing.T, db *stardust.DB, d stardust.Digest) (c catalog.Chunk
 func treeOf(t *testing.T, db *stardust.DB) map[string]stardust.Digest {
 	t.Helper()
 	files := make(map[string]stardust.Digest)
-	for entry, err := range db.Tree().Walk(0) {
+	for entry, err := range db.Tree().Walk("/") {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -423,7 +425,7 @@ func TestSalvageReattachesWhatTheRootDoesNotReach(t *testing.T) {
 			if len(report.Unsure) != 1 || report.Files != 2 || report.Replica {
 				t.Errorf("%+v", report)
 			}
-			_, err = saved.db.Tree().Resolve(c.want)
+			_, err = nodes.Resolve(saved.db.Tree(), c.want)
 			if err := errors.Join(err, checkClean(saved.db), saved.close()); err != nil {
 				t.Error(err)
 			}
@@ -451,7 +453,7 @@ func TestSalvageBringsBackNothingThatWasForgotten(t *testing.T) {
 			file := &fstest.MapFile{Data: fmt.Append(nil, i)}
 			source[fmt.Sprint("k", i)], source[fmt.Sprint("f", round, "-", i)] = file, file
 		}
-		u.must(u.Tree().Import(t.Context(), source, 0, &stardust.ImportOptions{Delete: true}))
+		u.must(u.Tree().Import(t.Context(), source, "/", &stardust.ImportOptions{Delete: true}))
 	}
 	unforgotten := u.atRest()
 	u.open(nil)
@@ -666,7 +668,7 @@ func (v versions) promised(report *stardust.SalvageReport, path string, latest s
 func (u *user) shuffle(random *rand.Rand, calls int, forgets bool, past versions) {
 	for range calls {
 		var all []stardust.Entry
-		for entry, err := range u.Tree().Walk(0) {
+		for entry, err := range u.Tree().Walk("/") {
 			u.must(nil, err)
 			all = append(all, entry)
 			past[[2]int64{entry.Record.Entity, entry.Record.Revision}] = entry.Record.Digest
@@ -680,7 +682,7 @@ func (u *user) shuffle(random *rand.Rand, calls int, forgets bool, past versions
 		case n < 12:
 			_, _ = u.Tree().Put(path.Join(in.Path, name), strings.NewReader(fmt.Sprint(random.Uint64())), nil)
 		case n < 18:
-			_, _, _ = u.Tree().MakeDirectories(path.Join(in.Path, name))
+			_, _, _ = nodes.MakeDirectories(u.Tree(), path.Join(in.Path, name))
 		case n < 30:
 			_, _ = u.Tree().Move(node.Entity, in.Record.Entity, name, 0, true)
 		case n < 33:
@@ -692,7 +694,7 @@ func (u *user) shuffle(random *rand.Rand, calls int, forgets bool, past versions
 		case n < 38:
 			_ = u.SetTag(u.Context(), fmt.Sprint("tag", n), node.Revision)
 		case n < 39:
-			_, _, _ = u.Tree().MakeDirectories("lost+found")
+			_, _, _ = nodes.MakeDirectories(u.Tree(), "lost+found")
 		case forgets:
 			u.must(u.Forget(u.Context(), &stardust.ForgetOptions{KeepLast: 1 + random.IntN(3)}))
 		}

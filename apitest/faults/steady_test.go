@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 	"github.com/stardustdb/stardust/internal/testing/access"
 	"github.com/stardustdb/stardust/internal/testing/kit"
@@ -69,7 +70,7 @@ func (l *steadyLoad) expectBounded(round func()) {
 	for i := range early + late {
 		round()
 		l.ahead.Add(int64(time.Hour))
-		kit.Must(l.t, l.db.Expire(ctx, nil))
+		kit.Must(l.t, (*core.DB)(l.db).Expire(ctx, nil))
 		length, stored, err := access.Engine(l.db).Container.Sizes()
 		kit.Must(l.t, err)
 		l.t.Logf("round %d: %d bytes, %d on the disk", i, length, stored)

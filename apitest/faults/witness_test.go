@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/core"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 	"github.com/stardustdb/stardust/internal/testing/access"
 	"github.com/stardustdb/stardust/internal/testing/kit"
@@ -56,7 +58,7 @@ func witnessedFile(t *testing.T, options *stardust.Options) []byte {
 		u.put(name, []byte("an earlier version"))
 		u.put(name, c.bytes())
 	}
-	record, err := u.Tree().Resolve("/damaged")
+	record, err := nodes.Resolve(u.Tree(), "/damaged")
 	u.must(nil, err)
 	offset := recordOffset(t, u.DB, record.Digest)
 	file := u.atRest()
@@ -68,7 +70,7 @@ func witnessedFile(t *testing.T, options *stardust.Options) []byte {
 func testimony(db *stardust.DB) string {
 	var out strings.Builder
 	tree := db.Tree()
-	for entry, err := range tree.Walk(0) {
+	for entry, err := range tree.Walk("/") {
 		fmt.Fprintln(&out, strings.ReplaceAll(entry.Path, "0000", ""), entry.Record.Revision, err)
 	}
 	for _, name := range []string{"/secret", "/damaged", "/kept", "/doc"} {
@@ -81,7 +83,7 @@ func testimony(db *stardust.DB) string {
 		count, err := tree.Count("/", stardust.Filter{"labels": label}, nil)
 		fmt.Fprintln(&out, label, count, err)
 	}
-	for transaction, err := range db.Transactions(0) {
+	for transaction, err := range db.Tree().Commits(0) {
 		fmt.Fprintln(&out, transaction.ID, len(transaction.Facts), err, errorOf(db.AsOf(transaction.ID)) == nil)
 	}
 	return out.String()
@@ -138,9 +140,9 @@ func (c witnessCase) run(t *testing.T) (moments, operations int) {
 	question("after the interruption", witnesses...)
 	holder.kill()
 	kit.Must(t, addFolders(writer, "/last", 40, "[new]"))
-	kit.Eventually(t, "a takeover", func() bool { return !witnesses[0].IsGuest() || !witnesses[1].IsGuest() })
+	kit.Eventually(t, "a takeover", func() bool { return !(*core.DB)(witnesses[0]).IsGuest() || !(*core.DB)(witnesses[1]).IsGuest() })
 	for _, db := range witnesses[:2] {
-		if !db.IsGuest() { // so that the new pages are read from the file
+		if !(*core.DB)(db).IsGuest() { // so that the new pages are read from the file
 			kit.Must(t, errorOf(access.Engine(db).Catalog.WithEmptyWAL(t.Context(), func() error { return nil })))
 		}
 	}

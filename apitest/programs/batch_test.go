@@ -19,6 +19,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 )
@@ -38,7 +39,7 @@ func TestARefusedBatchNamesItsEditAndLeavesNothing(t *testing.T) {
 		{"stale_revision", func(b B) error { return b.WriteFile("/gone", nil, &stardust.PutOptions{ExpectedRevision: stale}) }},
 		{"stale_revision", func(b B) error { return b.Rename("/d/f", "/g", &stardust.RenameOptions{ExpectedRevision: stale}) }},
 		{"stale_revision", func(b B) error { return b.Delete("/d/f", &stardust.DeleteOptions{ExpectedRevision: stale}) }},
-		{"stale_revision", func(b B) error { return b.Patch("/d/f", patch, stale) }},
+		{"stale_revision", func(b B) error { return b.Patch("/d/f", patch, &stardust.PatchOptions{ExpectedRevision: stale}) }},
 		{"stale_revision", func(b B) error { return b.Require("/d/f", stale) }},
 		{"name_taken", func(b B) error { return b.RequireFree("/first") }},
 		{"name_taken", func(b B) error { return b.WriteFile("/first", nil, &stardust.PutOptions{New: true}) }},
@@ -108,7 +109,7 @@ func TestABatchTakesManyEditsAndMoreContentThanMemory(t *testing.T) {
 	ok(t, err)
 	wantContent(t, tree, "/large", string(large))
 	wantContent(t, tree, "/d/99/9999", "9999")
-	ok(t, history.Undo(t.Context(), db, result.Revision, nil))
+	ok(t, errorOf(history.TakeBack(t.Context(), db, result.Revision, nil)))
 	wantHistory(t, "the undo", db, result.Revision, []plain{{"/other": {content: "is not held up"}}})
 
 	batch = tree.NewBatch(nil)
@@ -221,7 +222,7 @@ func TestTheCallsByPath(t *testing.T) {
 	if !slices.Equal(names, []string{"f"}) {
 		t.Errorf("listed %q, want f", names)
 	}
-	r, err := tree.ReadInto("/b/f", make([]byte, 2))
+	r, err := nodes.ReadInto(tree, "/b/f", make([]byte, 2))
 	if !errors.Is(err, io.ErrShortBuffer) || r.Size != 3 {
 		t.Errorf("into a short buffer: %+v, %v", r, err)
 	}

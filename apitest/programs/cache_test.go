@@ -20,6 +20,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
@@ -216,7 +217,7 @@ func TestACommitElsewhereDropsOnlyTheRowsThatItChanges(t *testing.T) {
 		questions := questionsAbout(readOnly)
 		ok(t, c.commit())
 		wantSameAnswers(t, c.name, readOnly, uncached, questions)
-		_, err := reader.WithContext(catalog.WithMemoryOnly(t.Context())).Resolve("/calm")
+		_, err := nodes.Resolve(reader.WithContext(catalog.WithMemoryOnly(t.Context())), "/calm")
 		if errors.Is(err, catalog.ErrWouldWait) != c.dropsAll {
 			t.Errorf("after %s, a look at another file in memory: %v", c.name, err)
 		}
@@ -226,7 +227,7 @@ func TestACommitElsewhereDropsOnlyTheRowsThatItChanges(t *testing.T) {
 // questionsAbout returns a question for each watched path, and has a database cache the answers.
 func questionsAbout(db *stardust.DB) (questions []string) {
 	for _, path := range watched {
-		r, _ := db.Tree().Resolve(path) // a missing path is asked for too
+		r, _ := nodes.Resolve(db.Tree(), path) // a missing path is asked for too
 		questions = append(questions, fmt.Sprintf("%s %d %d %v", path, r.Revision, r.Entity, r.Digest))
 		look(db, questions[len(questions)-1])
 	}

@@ -49,8 +49,8 @@ func TestEveryWriteTellsItsCommit(t *testing.T) {
 			func(ctx context.Context) error {
 				return errorOf(in(ctx).Exclusively(func(b *stardust.Batch) error { return b.Mkdir("/d", nil) }))
 			},
-			func(ctx context.Context) error { return errorOf(db.Tree().Import(ctx, os.DirFS(local), 0, nil)) },
-			func(ctx context.Context) error { return history.Undo(ctx, db, first, nil) },
+			func(ctx context.Context) error { return errorOf(db.Tree().Import(ctx, os.DirFS(local), "/", nil)) },
+			func(ctx context.Context) error { return errorOf(history.TakeBack(ctx, db, first, nil)) },
 			func(ctx context.Context) error { return errorOf(history.Restore(ctx, db, first, "/first", "/first")) },
 			func(ctx context.Context) error { return errorOf(kit.Purged(db.Erase(ctx, "/first", nil))) },
 		} {
@@ -95,7 +95,7 @@ func TestUndoAndRestoreDoNotAskTheBucketForEachFile(t *testing.T) {
 	fill("good")
 	bad := fill("bad")
 	bucket.reads.Store(0)
-	ok(t, history.Undo(t.Context(), db, bad, &history.UndoOptions{Run: true}))
+	ok(t, errorOf(history.TakeBack(t.Context(), db, bad, &history.UndoOptions{Run: true})))
 	ok(t, errorOf(history.Restore(t.Context(), db, bad, "/d", "/d")))
 	reads := bucket.reads.Load()
 	if reads == 0 || reads > 20 {

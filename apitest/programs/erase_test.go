@@ -175,7 +175,7 @@ func TestAnEraseCannotEndABackup(t *testing.T) {
 			}
 			var stays string
 			eraseOnce := sync.OnceFunc(func() { stays = erase(t, db, last, nil) })
-			ok(t, source.Backup(t.Context(), copyPath, &stardust.BackupOptions{Progress: func(stardust.BackupProgress) { eraseOnce() }}))
+			ok(t, source.Backup(t.Context(), copyPath, &stardust.BackupOptions{Progress: func(stardust.ScanProgress) { eraseOnce() }}))
 			if stays != "(in_use)" {
 				t.Errorf("the erase leaves %q", stays)
 			}

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
@@ -120,7 +121,7 @@ func TestAnInheritedTurnEndsWithItsOwner(t *testing.T) {
 			owner := startTalker(t, "TestChildTakesItsTurn", path)
 			suspend(t, owner.Process)
 			ok(t, holder.Process.Kill())
-			kit.Eventually(t, "the takeover", func() bool { return !db.IsGuest() })
+			kit.Eventually(t, "the takeover", func() bool { return !(*core.DB)(db).IsGuest() })
 			wantCode(t, errorOf(briefly(t, tree).Mkdir("d", nil)), "canceled")
 			switch fate {
 			case "commits":

@@ -18,7 +18,8 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/clock"
 	"github.com/stardustdb/stardust/internal/db/commit"
-	"github.com/stardustdb/stardust/internal/inside"
+	"github.com/stardustdb/stardust/internal/db/core"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -87,7 +88,7 @@ func TestAnExclusiveBatchFreesItsTurnHoweverItEnds(t *testing.T) {
 func TestAnExclusiveBatchCommitsWithinARun(t *testing.T) {
 	eachKind(t, func(t *testing.T, db *stardust.DB) {
 		write(t, db.Tree(), "count", "0")
-		ok(t, db.Run(t.Context(), &stardust.RunOptions{Command: "count"}, func(ctx context.Context) error {
+		ok(t, (*core.DB)(db).Run(t.Context(), &core.RunOptions{Command: "count"}, func(ctx context.Context) error {
 			return errorOf(db.Tree().WithContext(ctx).Exclusively(increment))
 		}))
 		wantContent(t, db.Tree(), "count", "1")
@@ -194,7 +195,7 @@ func TestASlowFunctionCommitsAtItsSecondTryBesideASteadyWriter(t *testing.T) {
 	eachKind(t, func(t *testing.T, db *stardust.DB) {
 		tree, calls := db.Tree(), 0
 		write(t, tree, "count", "0")
-		ok(t, errorOf(inside.Of(tree).RetryBatch(func(b *stardust.Batch) error {
+		ok(t, errorOf(nodes.RetryBatch(tree, func(b *stardust.Batch) error {
 			calls++
 			err := increment(b)
 			if calls == 1 {

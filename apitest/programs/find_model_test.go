@@ -176,7 +176,7 @@ func (m *findModel) edit(b *stardust.Batch, nodes []scanned, count int) {
 		case action == 1 && !strings.HasPrefix(target, n.path+"/"):
 			ok(m.t, b.Mkdir(path.Dir(target), &stardust.MkdirOptions{Parents: true}), b.Rename(n.path, target, nil))
 		default:
-			ok(m.t, b.Patch(n.path, m.attributes(), 0))
+			ok(m.t, b.Patch(n.path, m.attributes(), nil))
 		}
 	}
 }
@@ -294,7 +294,7 @@ func (m *findModel) pages(in finder, top string, filter map[string]any, o stardu
 func (m *findModel) compareEverywhere(what string, db *stardust.DB) (total int) {
 	total = m.compare(what, db.Tree(), 12)
 	var revisions []int64
-	for transaction, err := range db.Transactions(1) {
+	for transaction, err := range db.Tree().Commits(1) {
 		ok(m.t, err)
 		revisions = append(revisions, transaction.ID)
 	}

@@ -70,7 +70,7 @@ func scan(t *testing.T, in finder, directory string) (nodes []scanned) {
 		var document *stardust.Document
 		switch view := in.(type) {
 		case stardust.Tree:
-			document, err = view.PathAttributes(at)
+			document, err = view.Attributes(at)
 		case *stardust.Batch:
 			document, err = view.Attributes(at)
 		}

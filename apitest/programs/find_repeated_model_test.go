@@ -130,7 +130,7 @@ func (m *repeatModel) move() (back func()) {
 	return func() {
 		ok(m.t, errorOf(tree.Transact(func(b *stardust.Batch) error {
 			ok(m.t, b.Rename("/d"+outside, outside, nil))
-			return b.Patch(outside, m.attributes(), 0)
+			return b.Patch(outside, m.attributes(), nil)
 		})))
 	}
 }
@@ -168,7 +168,7 @@ func (m *repeatModel) changes() map[string]func() {
 			// No other query has this condition, so its answers are those of the past.
 			ofThePast := []modelQuery{{top: "/d", facet: "a", options: stardust.FindOptions{Since: second.Revision - 1}}}
 			m.askAt("before a version goes", second.Revision, ofThePast)
-			ok(t, errorOf(m.writer.ForgetVersions(t.Context(), []stardust.Record{second})))
+			ok(t, errorOf(access.ForgetVersions(t.Context(), m.writer, []stardust.Record{second})))
 			m.catchUp()
 			m.askAt("after a version has gone", second.Revision, ofThePast)
 		},

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/testing/access"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
@@ -82,7 +83,7 @@ func TestAnswersSurviveThePolicyButNoErase(t *testing.T) {
 		hours.Add(1)
 		putAll(t, tree, "/files/00001", fmt.Sprint("pass ", pass))
 		hours.Add(1)
-		ok(t, err, db.Expire(t.Context(), nil))
+		ok(t, err, (*core.DB)(db).Expire(t.Context(), nil))
 		wantCode(t, errorOf(db.AsOf(asked.Revision())), stardust.CodeForgotten)
 		if steps := askPage(t, db, libraryFiles, "/files/00001"); steps > first/10 {
 			t.Errorf("after a pass the page takes %d steps, and at first %d", steps, first)

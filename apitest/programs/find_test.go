@@ -254,7 +254,7 @@ func TestALoopOverMatchesMayEditThem(t *testing.T) {
 			later := withAttributes(t, fmt.Sprint("n ", 5000+seen))
 			switch {
 			case in == b:
-				ok(t, b.Patch(match.Path, later.Attributes, 0), b.WriteFile(match.Path+"+", nil, later), errorOf(b.Stat(match.Path)))
+				ok(t, b.Patch(match.Path, later.Attributes, nil), b.WriteFile(match.Path+"+", nil, later), errorOf(b.Stat(match.Path)))
 			case seen == 1:
 				ok(t, tree.Delete("/files", &stardust.DeleteOptions{Recursive: true}), errorOf(db.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 1})))
 			}
@@ -313,7 +313,7 @@ func checkThatAMessageIsLogged(t *testing.T, db *stardust.DB) {
 		result, err := b.Commit()
 		ok(t, err)
 		got := ""
-		for transaction, err := range db.Transactions(result.Revision) {
+		for transaction, err := range db.Tree().Commits(result.Revision) {
 			ok(t, err)
 			if transaction.ID == result.Revision {
 				got = transaction.Message()

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/logtest"
 	"github.com/stardustdb/stardust/internal/testing/need"
@@ -62,7 +63,7 @@ func TestAGuestThatLostItsHolderLeavesTheWorkToTheNext(t *testing.T) {
 	t.Parallel()
 	path := newPath(t)
 	holder, _ := openAt(t, path, nil)
-	ok(t, errorOf(holder.AcceptGuests()))
+	ok(t, errorOf((*core.DB)(holder).AcceptGuests()))
 	openAt(t, path, &stardust.Options{Guest: true, Maintain: true})
 	keepLittle(t, holder)
 	wantExpiry(t, holder)

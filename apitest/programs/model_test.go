@@ -16,6 +16,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/history"
 	"github.com/stardustdb/stardust/internal/history/replay"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/objectstore/memory"
 )
@@ -112,7 +113,7 @@ func randomSteps(r *rand.Rand) []step {
 			return existed
 		}, func(b *stardust.Batch) error {
 			patch, err := stardust.Parse([]byte("color "+word), stardust.DUST)
-			return cmp.Or(err, b.Patch(at, patch, 0))
+			return cmp.Or(err, b.Patch(at, patch, nil))
 		}}}
 	case 4, 5, 6:
 		return []step{renaming(at, "/third"), renaming(other, at), renaming("/third", other)}
@@ -154,13 +155,13 @@ func commitRandom(t *testing.T, r *rand.Rand, tree stardust.Tree, before plain) 
 func plainOf(t *testing.T, tree stardust.Tree) plain {
 	t.Helper()
 	got := plain{}
-	for entry, err := range tree.Walk(0) {
+	for entry, err := range tree.Walk("/") {
 		ok(t, err)
 		if entry.Path == "" {
 			continue
 		}
 		var attributes struct{ Color string }
-		document, err := tree.Attributes(entry.Record.Entity)
+		document, err := nodes.Attributes(tree, entry.Record.Entity)
 		ok(t, err)
 		text, err := document.JSON()
 		ok(t, cmp.Or(err, json.Unmarshal(text, &attributes)))
@@ -182,7 +183,7 @@ func wantTree(t *testing.T, after string, tree stardust.Tree, want plain) {
 func wantHistory(t *testing.T, after string, db *stardust.DB, since int64, want []plain) {
 	t.Helper()
 	count := 0
-	for commit, err := range db.Transactions(since + 1) {
+	for commit, err := range db.Tree().Commits(since + 1) {
 		ok(t, err)
 		if count == len(want) {
 			t.Fatalf("after %s there are more than %d commits", after, count)
@@ -227,7 +228,7 @@ func grow(t *testing.T, r *rand.Rand, db *stardust.DB, now plain, commits int) (
 			now = next
 			continue
 		}
-		ok(t, history.Undo(t.Context(), db, revision, nil))
+		ok(t, errorOf(history.TakeBack(t.Context(), db, revision, nil)))
 		wantTree(t, "the undo", db.Tree(), now)
 		trees = append(trees, now)
 	}
@@ -254,10 +255,10 @@ func TestUndoKeepsALaterAttribute(t *testing.T) {
 			}
 			at := slices.Sorted(maps.Keys(after))[r.IntN(len(after))]
 			ok(t, errorOf(tree.Patch(at, approval, nil)))
-			node, err := tree.Resolve(at)
+			node, err := nodes.Resolve(tree, at)
 			ok(t, err)
 			isNew := node.Entity > previous
-			err = history.Undo(t.Context(), db, revision, nil)
+			err = errorOf(history.TakeBack(t.Context(), db, revision, nil))
 			if err != nil && (!isNew || !errors.Is(err, stardust.StatusConflict)) {
 				t.Fatalf("seed %d: the undo after an approval of %s: %v", seed, at, err)
 			}

@@ -56,8 +56,8 @@ func TestACallByPathNeverMissesAFileThatIsAlwaysThere(t *testing.T) {
 		"stat":       func() error { return errorOf(tree.Stat("/d/f")) },
 		"list":       func() error { return drain(tree.List("/d")) },
 		"read dir":   func() error { return errorOf(fs.ReadDir(tree.FS(), "d")) },
-		"walk":       func() error { return drain(tree.Walk(0)) },
-		"attributes": func() error { return errorOf(tree.PathAttributes("/d/f")) },
+		"walk":       func() error { return drain(tree.Walk("/")) },
+		"attributes": func() error { return errorOf(tree.Attributes("/d/f")) },
 		"patch":      func() error { return errorOf(tree.Patch("/d/f", patch, nil)) },
 		"batch": func() error {
 			return errorOf(tree.Transact(func(b *stardust.Batch) error { return errorOf(b.ReadFile("/d/f")) }))

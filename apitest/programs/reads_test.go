@@ -13,7 +13,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/inside"
+	"github.com/stardustdb/stardust/internal/db/core"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 )
@@ -111,7 +112,7 @@ func TestARetriedBatchRunsAgainUntilItsDeadline(t *testing.T) {
 		write(t, tree, "count", "0")
 		var group errgroup.Group
 		for range 24 {
-			group.Go(func() error { return errorOf(inside.Of(tree).RetryBatch(increment)) })
+			group.Go(func() error { return errorOf(nodes.RetryBatch(tree, increment)) })
 		}
 		ok(t, group.Wait())
 		wantContent(t, tree, "count", "24")
@@ -119,7 +120,7 @@ func TestARetriedBatchRunsAgainUntilItsDeadline(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		runs := 0
-		_, err := inside.Of(tree.WithContext(ctx)).RetryBatch(func(b *stardust.Batch) error {
+		_, err := nodes.RetryBatch(tree.WithContext(ctx), func(b *stardust.Batch) error {
 			runs++
 			defer write(t, tree, "count", fmt.Sprint(-runs))
 			return increment(b)
@@ -176,11 +177,11 @@ func TestAPatternConflictsOnlyOverWhatItMatches(t *testing.T) {
 			ok(t, errorOf(tree.WriteFile("in/a.tmp", []byte("old"), &stardust.PutOptions{Parents: true})))
 			b := tree.NewBatch(nil)
 			ok(t, b.WriteFile("in/own/f.tmp", []byte(changed), &stardust.PutOptions{Parents: true}))
-			matches, err := b.Glob("in/**/?.tmp")
+			matches, err := nodes.Glob(b, "in/**/?.tmp")
 			if err != nil || matches["/in/a.tmp"].Name != "a.tmp" || matches["/in/own/f.tmp"].Size != int64(len(changed)) {
 				t.Fatalf("it matches %v: %v", matches, err)
 			}
-			wantCode(t, errorOf(b.Glob("in/[")), "invalid_argument")
+			wantCode(t, errorOf(nodes.Glob(b, "in/[")), "invalid_argument")
 			ok(t, errorOf(tree.WriteFile(changed, []byte("new"), &stardust.PutOptions{Parents: true})))
 			_, err = b.Commit()
 			if (err != nil) != conflicts {
@@ -199,10 +200,10 @@ func TestARefreshKeepsTheChecksOfEarlierReadsAndAPeekHasNone(t *testing.T) {
 		ok(t, errorOf(b.ReadFile("moved")))
 		wantCode(t, errorOf(b.Peek("later")), "not_found")
 		write(t, tree, "later", "text")
-		ok(t, b.Refresh())
+		ok(t, (*core.Batch)(b).Refresh())
 		ok(t, errorOf(b.Stat("later")))
 		write(t, tree, "read", "new")
-		wantCode(t, b.Refresh(), stardust.CodeStaleRevision)
+		wantCode(t, (*core.Batch)(b).Refresh(), stardust.CodeStaleRevision)
 		wantCode(t, errorOf(b.Commit()), stardust.CodeStaleRevision)
 	})
 }

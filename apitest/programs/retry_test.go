@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/inside"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 func TestAtomicallyCallsItsFunctionOnceWhileOtherWritersWait(t *testing.T) {
@@ -46,7 +46,7 @@ func TestAConditionThatWasStaleBeforeFailsAtOnce(t *testing.T) {
 			"a file that is gone":         func(b *stardust.Batch) error { return b.Require("/gone", seen) },
 		} {
 			calls := 0
-			_, err := inside.Of(tree).RetryBatch(func(b *stardust.Batch) error {
+			_, err := nodes.RetryBatch(tree, func(b *stardust.Batch) error {
 				calls++
 				write(t, tree, "/elsewhere", fmt.Sprint(name, calls))
 				return save(b)
@@ -62,9 +62,9 @@ func TestAConditionThatTheFunctionHasReadOutsideItsBatchIsTriedAgain(t *testing.
 	tree := openPlain(t).Tree()
 	write(t, tree, "/page", "first")
 	calls := 0
-	ok(t, errorOf(inside.Of(tree).RetryBatch(func(b *stardust.Batch) error {
+	ok(t, errorOf(nodes.RetryBatch(tree, func(b *stardust.Batch) error {
 		calls++
-		page, err := tree.Resolve("/page")
+		page, err := nodes.Resolve(tree, "/page")
 		if calls == 1 {
 			write(t, tree, "/page", "second")
 		}

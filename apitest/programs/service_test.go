@@ -14,7 +14,8 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history"
-	"github.com/stardustdb/stardust/internal/inside"
+	"github.com/stardustdb/stardust/internal/history/reads"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -28,7 +29,7 @@ func wait(t *testing.T, db *stardust.DB, after int64, timeout time.Duration) (in
 		for _, change := range commit.Changes.List {
 			text += fmt.Sprint("(", change.Action, change.Path, ")")
 		}
-		if commit.Transaction.Purged() > 0 {
+		if reads.Purged(&commit.Commit) > 0 {
 			text += "(purge)"
 		}
 	}
@@ -72,7 +73,7 @@ func TestAWaitOutlastsAnErase(t *testing.T) {
 		return true, nil
 	}
 	news, err := history.Wait(t.Context(), db, first, 0, &history.ChangesOptions{Scope: history.Scope{Path: "/in", Visible: visible}})
-	if err != nil || len(news.Commits) != 1 || news.Commits[0].Transaction.Purged() == 0 {
+	if err != nil || len(news.Commits) != 1 || reads.Purged(&news.Commits[0].Commit) == 0 {
 		t.Errorf("got %+v, %v; want only the erase", news, err)
 	}
 }
@@ -84,7 +85,7 @@ func TestOnlyAnEraseOfWhatItHasReadRepeatsATransaction(t *testing.T) {
 			write(t, tree, path, strings.TrimPrefix(path, "/users/"))
 		}
 		runs, index := 0, ""
-		_, err := inside.Of(tree).RetryBatch(func(b *stardust.Batch) error {
+		_, err := nodes.RetryBatch(tree, func(b *stardust.Batch) error {
 			runs++
 			index = ""
 			users, err := b.ReadDir("/users")

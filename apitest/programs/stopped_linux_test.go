@@ -21,6 +21,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
@@ -84,7 +85,7 @@ func TestAWaitForAStoppedHolderEndsAtItsDeadline(t *testing.T) {
 	ok(t, holder.Signal(syscall.SIGCONT))
 	write(t, db.Tree(), "/f", "second")
 	wantCode(t, errorOf(db.Tree().Stat("/large")), "not_found")
-	wantCode(t, errorOf(db.TagRevision("tag")), "not_found")
+	wantCode(t, errorOf((*core.DB)(db).TagRevision("tag")), "not_found")
 	wantSound(t, db)
 }
 
@@ -143,12 +144,12 @@ func (f interruptedFS) Open(name string) (fs.File, error) {
 func TestAnInterruptedImportKeepsItsWorkUnlessTheHolderIsStopped(t *testing.T) {
 	for name, run := range map[string]func(context.Context, context.CancelFunc, stardust.Tree) error{
 		"files": func(ctx context.Context, cancel context.CancelFunc, tree stardust.Tree) error {
-			return errorOf(tree.Import(ctx, interruptedFS{fstest.MapFS{"a/b/last": {}}, cancel}, 0, nil))
+			return errorOf(tree.Import(ctx, interruptedFS{fstest.MapFS{"a/b/last": {}}, cancel}, "/", nil))
 		},
 		"an archive": func(ctx context.Context, cancel context.CancelFunc, tree stardust.Tree) error {
 			var archive bytes.Buffer
 			ok(t, tar.NewWriter(&archive).WriteHeader(&tar.Header{Name: "a/", Typeflag: tar.TypeDir, Mode: 0o755}))
-			return errorOf(tree.ImportTar(ctx, io.MultiReader(&archive, interruption(cancel)), 0, nil))
+			return errorOf(tree.ImportTar(ctx, io.MultiReader(&archive, interruption(cancel)), "/", nil))
 		},
 	} {
 		holder, db := stopHolder(t, newPath(t))
@@ -172,12 +173,12 @@ func TestAnInterruptedImportKeepsItsWorkUnlessTheHolderIsStopped(t *testing.T) {
 func TestKeepingRevisionsEndsBesideAStoppedHolder(t *testing.T) {
 	holder, db := stopHolder(t, newPath(t))
 	ok(t, holder.Signal(syscall.SIGCONT))
-	var needs atomic.Pointer[[]stardust.Need]
-	needs.Store(new([]stardust.Need))
-	stop, err := db.KeepNeeded("a test", func() []stardust.Need { return *needs.Load() })
+	var needs atomic.Pointer[[]core.Need]
+	needs.Store(new([]core.Need))
+	stop, err := (*core.DB)(db).KeepNeeded("a test", func() []core.Need { return *needs.Load() })
 	ok(t, err)
 	suspend(t, holder)
-	needs.Store(&[]stardust.Need{{Revision: 1}})
+	needs.Store(&[]core.Need{{Revision: 1}})
 	stop()
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/client"
 	"github.com/stardustdb/stardust/internal/gateway/api"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/objectstore/memory"
 )
@@ -49,7 +50,7 @@ func (r request) alone(db *stardust.DB) error {
 	case "rm":
 		return tree.Delete(r.path, &stardust.DeleteOptions{Recursive: r.option == "all"})
 	}
-	node, err := tree.Resolve(r.path)
+	node, err := nodes.Resolve(tree, r.path)
 	if err != nil {
 		return err
 	}
@@ -71,7 +72,7 @@ func (r request) inBatch(db *stardust.DB) error {
 			return b.Delete(r.path, &stardust.DeleteOptions{Recursive: r.option == "all"})
 		}
 		patch, expected := r.patch()
-		return b.Patch(r.path, patch, expected)
+		return b.Patch(r.path, patch, &stardust.PatchOptions{ExpectedRevision: expected})
 	}))
 }
 
@@ -97,7 +98,7 @@ func (r request) overHTTP(t *testing.T, db *stardust.DB) error {
 // describeTree lists each node with its content, and says which have kept a stored time or mode, or have a color.
 func describeTree(t *testing.T, tree stardust.Tree) string {
 	var lines []string
-	for entry, err := range tree.Walk(0) {
+	for entry, err := range tree.Walk("/") {
 		ok(t, err)
 		if entry.Path == "" {
 			continue
@@ -105,7 +106,7 @@ func describeTree(t *testing.T, tree stardust.Tree) string {
 		data, _ := tree.ReadFile(entry.Path)
 		info, err := tree.Stat(entry.Path)
 		ok(t, err)
-		attributes, err := tree.Attributes(entry.Record.Entity)
+		attributes, err := nodes.Attributes(tree, entry.Record.Entity)
 		ok(t, err)
 		text, _ := attributes.JSON()
 		line := entry.Path + "=" + string(data)
@@ -220,8 +221,8 @@ func TestNewContentHasANewTimeWhicheverCallWrote(t *testing.T) {
 		},
 	} {
 		plantTree(t, tree)
-		f, _ := tree.Resolve("f")
-		g, _ := tree.Resolve("d/g")
+		f, _ := nodes.Resolve(tree, "f")
+		g, _ := nodes.Resolve(tree, "d/g")
 		ok(t, update(f.Entity, g.Digest))
 		got := describeTree(t, tree)
 		if got != "d= d/g=g e= f=g,mode" {

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/documents"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/peertest"
 )
@@ -97,7 +98,7 @@ func newGoCalls(b *testing.B, path string) func(*testing.B) float64 {
 	if err != nil {
 		b.Fatal(err)
 	}
-	if _, err := db.Call("objects", "create", nodes); err != nil {
+	if _, err := documents.Call(db.Objects(), "objects", "create", nodes); err != nil {
 		b.Fatal(err)
 	}
 	request, err := stardust.Parse([]byte("entity 1"), stardust.DUST)
@@ -113,7 +114,7 @@ func newGoCalls(b *testing.B, path string) func(*testing.B) float64 {
 			if i == warm {
 				begin = threadTime(b)
 			}
-			result, err := db.Call("objects", "get", request)
+			result, err := documents.Call(db.Objects(), "objects", "get", request)
 			if err != nil {
 				b.Fatal(err)
 			}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/internal/db/core"
 )
 
 const day = 24 * time.Hour
@@ -88,7 +89,7 @@ func (k *ourKeeper) expireAll()                { k.applyPolicy(time.Minute, 2*ti
 func (k *ourKeeper) applyPolicy(keepWithin, advance time.Duration) {
 	check(k.SetRetention(context.Background(), &stardust.ForgetOptions{KeepWithin: keepWithin}))
 	k.ahead.Add(int64(advance))
-	check(k.Expire(context.Background(), nil))
+	check((*core.DB)(k.DB).Expire(context.Background(), nil))
 }
 
 func (k *ourKeeper) forget() {
@@ -97,7 +98,7 @@ func (k *ourKeeper) forget() {
 
 func (k *ourKeeper) maintain(ctx context.Context) {
 	check(k.SetRetention(context.Background(), &stardust.ForgetOptions{KeepWithin: time.Second}))
-	check(k.Maintain(ctx, nil))
+	check((*core.DB)(k.DB).Maintain(ctx, nil))
 }
 
 func (k *ourKeeper) versions(path string) int {
@@ -116,7 +117,9 @@ func (k *ourKeeper) erase(path string, compact bool) {
 	must(k.Erase(context.Background(), path, &stardust.EraseOptions{NoCompact: !compact}))
 }
 
-func (k *ourKeeper) removeAll(dir string) { check(k.tree.RemoveAll(must(k.tree.Resolve(dir)).Entity)) }
+func (k *ourKeeper) removeAll(dir string) {
+	check(k.tree.Delete(dir, &stardust.DeleteOptions{Recursive: true}))
+}
 
 func (k *ourKeeper) backup(to string) { check(k.Backup(context.Background(), to, nil)) }
 func (k *ourKeeper) compact()         { must(k.Compact(context.Background(), nil)) }

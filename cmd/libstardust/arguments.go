@@ -11,6 +11,8 @@ import (
 	"unsafe"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/base/dust"
+	"github.com/stardustdb/stardust/internal/documents"
 )
 
 // A pointer that C holds or passes need not be valid: memory that was never set, the
@@ -48,20 +50,20 @@ func nullArgumentError(name string) error {
 }
 
 // readOptions calls set with each member of a document of options, which may be 0.
-func readOptions(handle C.stardust_document, set func(name string, value stardust.Value) error) error {
+func readOptions(handle C.stardust_document, set func(name string, value dust.Value) error) error {
 	given, err := borrowDocument(handle, true)
 	if err != nil || given == nil {
 		return err
 	}
-	root, err := given.Root()
+	root, err := documents.Root(given)
 	if err != nil {
 		return err
 	}
-	if root.Kind() != stardust.ValueObject {
+	if root.Kind() != dust.Object {
 		return newError(stardust.StatusInvalidArgument, "options: must be an object, not "+root.Kind().String())
 	}
-	for name, value := range root.Members() {
-		if err := set(name, value); err != nil {
+	for _, m := range root.Members() {
+		if err := set(m.Name, m.Value); err != nil {
 			return err
 		}
 	}
@@ -73,21 +75,21 @@ func unknownOption(name string) error {
 }
 
 // checkOption returns an error that names an option and its value, unless ok is true.
-func checkOption(name string, value stardust.Value, ok bool) error {
+func checkOption(name string, value dust.Value, ok bool) error {
 	if ok {
 		return nil
 	}
-	return newError(stardust.StatusInvalidArgument, "options: "+name+" can't be "+value.String())
+	return newError(stardust.StatusInvalidArgument, "options: "+name+" can't be "+string(dust.AppendDUST(nil, value)))
 }
 
 // textsOf returns the texts of an array, and whether the value is an array of texts.
-func textsOf(value stardust.Value) (texts []string, ok bool) {
-	for item := range value.Items() {
+func textsOf(value dust.Value) (texts []string, ok bool) {
+	for _, item := range value.Items() {
 		text, ok := item.Text()
 		if !ok {
 			return nil, false
 		}
 		texts = append(texts, text)
 	}
-	return texts, value.Kind() == stardust.ValueArray
+	return texts, value.Kind() == dust.Array
 }

@@ -125,21 +125,21 @@ func (w *callbackRunner) transferProblem() func(stardust.Problem) {
 }
 
 // checkProgress returns the progress callback of a check.
-func (w *callbackRunner) checkProgress() func(stardust.CheckProgress) {
+func (w *callbackRunner) checkProgress() func(stardust.ScanProgress) {
 	if w.calls.progress == nil {
 		return nil
 	}
-	return func(p stardust.CheckProgress) {
+	return func(p stardust.ScanProgress) {
 		w.progress(chunkProgress(p.Chunks, p.TotalChunks, p.Bytes, p.TotalBytes))
 	}
 }
 
 // backupProgress returns the progress callback of a backup.
-func (w *callbackRunner) backupProgress() func(stardust.BackupProgress) {
+func (w *callbackRunner) backupProgress() func(stardust.ScanProgress) {
 	if w.calls.progress == nil {
 		return nil
 	}
-	return func(p stardust.BackupProgress) {
+	return func(p stardust.ScanProgress) {
 		w.progress(chunkProgress(p.Chunks, p.TotalChunks, p.Bytes, p.TotalBytes))
 	}
 }

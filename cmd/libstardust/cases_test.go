@@ -21,6 +21,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history"
 	"github.com/stardustdb/stardust/internal/gateway/api"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -217,7 +218,7 @@ func stepInGo(db *stardust.DB, s *step) (*stardust.Document, error) {
 		if err != nil {
 			return nil, err
 		}
-		record, err := db.Tree().Resolve(s.a)
+		record, err := nodes.Resolve(db.Tree(), s.a)
 		if err != nil {
 			return nil, err
 		}
@@ -232,11 +233,11 @@ func stepInGo(db *stardust.DB, s *step) (*stardust.Document, error) {
 	if err != nil {
 		return nil, err
 	}
-	record, err := past.Tree().Resolve(s.a)
+	record, err := nodes.Resolve(past.Tree(), s.a)
 	if err != nil {
 		return nil, err
 	}
-	return past.Tree().Attributes(record.Entity)
+	return nodes.Attributes(past.Tree(), record.Entity)
 }
 
 func TestHTTPGivesTheAnswersOfTheBindings(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"unsafe"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/core"
 )
 
 //export stardust_count
@@ -19,7 +20,7 @@ func stardust_count(handle C.stardust_view, path, filter, options *C.stardust_co
 	if into == nil && !isJob {
 		return fail(nullArgumentError("count"))
 	}
-	return summarizeMatches(handle, path, filter, options, flags, cancel, func(ctx context.Context, s pagedSearch) (C.stardust_result, error) {
+	return summarizeMatches(handle, path, filter, options, flags, cancel, func(ctx context.Context, s *core.Search) (C.stardust_result, error) {
 		count, err := s.Count(ctx)
 		if err != nil {
 			return 0, err
@@ -38,7 +39,7 @@ func stardust_facets(handle C.stardust_view, attribute, path, filter, options *C
 		return fail(nullArgumentError("attribute"))
 	}
 	name := C.GoString(attribute)
-	return summarizeMatches(handle, path, filter, options, flags, cancel, func(ctx context.Context, s pagedSearch) (C.stardust_result, error) {
+	return summarizeMatches(handle, path, filter, options, flags, cancel, func(ctx context.Context, s *core.Search) (C.stardust_result, error) {
 		facets, err := s.Facets(ctx, name)
 		if err != nil {
 			return 0, err
@@ -48,7 +49,7 @@ func stardust_facets(handle C.stardust_view, attribute, path, filter, options *C
 }
 
 // summarizer reads all matches of a new search, closes the search, and returns a call's result.
-type summarizer func(context.Context, pagedSearch) (C.stardust_result, error)
+type summarizer func(context.Context, *core.Search) (C.stardust_result, error)
 
 // summarizeMatches checks the arguments that stardust_count and stardust_facets share, and gives their search to answer.
 func summarizeMatches(handle C.stardust_view, path, filterText, optionsText *C.stardust_const_char, flags C.stardust_flags, cancel C.stardust_cancel, answer summarizer) C.stardust_result {

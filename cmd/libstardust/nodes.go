@@ -7,14 +7,15 @@ import "C"
 
 import (
 	"cmp"
-	"context"
 	"encoding/hex"
 	"errors"
 	"time"
 	"unsafe"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/inside"
+	"github.com/stardustdb/stardust/internal/db/core"
+	"github.com/stardustdb/stardust/internal/db/query"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 // nodeReader has the reads that a database, a snapshot and a batch have in common.
@@ -22,22 +23,17 @@ type nodeReader interface {
 	Stat(path string) (stardust.FileInfo, error)
 }
 
-// pagedSearch is a call of Find that its caller advances a page at a time, or sums up.
-type pagedSearch interface {
-	NextPage(yield func(stardust.Match, error) bool) bool
-	Done() bool
-	Count(ctx context.Context) (int64, error)
-	Facets(ctx context.Context, attribute string) ([]stardust.Facet, error)
-	Close()
-}
-
 // beginSearch begins a search in a view, which is a batch or a tree. The caller closes the search.
-func beginSearch(view nodeReader, path string, filter stardust.Filter, options *stardust.FindOptions) (pagedSearch, error) {
+func beginSearch(view nodeReader, path string, filter stardust.Filter, options *stardust.FindOptions) (*core.Search, error) {
+	var given query.Options
+	if options != nil {
+		given = query.Options(*options)
+	}
 	edits, isBatch := view.(*stardust.Batch)
 	if isBatch {
-		return inside.Of(edits).Search(path, filter, options)
+		return (*core.Batch)(edits).Search(path, filter, given)
 	}
-	return inside.Of(view.(stardust.Tree)).Search(path, filter, options)
+	return core.Tree(view.(stardust.Tree)).Search(path, filter, given)
 }
 
 // readView resolves the handle of a database, a snapshot or a batch, checks the path, and calls read.
@@ -156,7 +152,7 @@ func stardust_db_attributes(handle C.stardust_db, entity C.int64_t) C.stardust_r
 	if err != nil {
 		return fail(err)
 	}
-	return newResult(d.db.Attributes(int64(entity)))
+	return newResult(nodes.LatestAttributes(d.db, int64(entity)))
 }
 
 //export stardust_snapshot_attributes
@@ -165,7 +161,7 @@ func stardust_snapshot_attributes(handle C.stardust_snapshot, entity C.int64_t) 
 	if err != nil {
 		return fail(err)
 	}
-	return newResult(s.view.Tree().Attributes(int64(entity)))
+	return newResult(nodes.Attributes(s.view.Tree(), int64(entity)))
 }
 
 //export stardust_db_patch
@@ -179,7 +175,7 @@ func stardust_db_patch(handle C.stardust_db, entity C.int64_t, patch C.stardust_
 		return fail(err)
 	}
 	return d.run(func() C.stardust_result {
-		return newResult(d.db.PatchContext(d.ctx, int64(entity), given, int64(expectedRevision)))
+		return newResult(nodes.Patch(d.db.Tree().WithContext(d.ctx), int64(entity), given, int64(expectedRevision)))
 	})
 }
 
@@ -189,7 +185,7 @@ func stardust_db_path_attributes(handle C.stardust_db, path *C.stardust_const_ch
 	if err != nil {
 		return fail(err)
 	}
-	return newResult(p.tree().PathAttributes(p.path))
+	return newResult(p.tree().Attributes(p.path))
 }
 
 //export stardust_snapshot_path_attributes
@@ -198,7 +194,7 @@ func stardust_snapshot_path_attributes(handle C.stardust_snapshot, path *C.stard
 	if err != nil {
 		return fail(err)
 	}
-	return newResult(p.tree().PathAttributes(p.path))
+	return newResult(p.tree().Attributes(p.path))
 }
 
 //export stardust_db_patch_path

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/db/tree"
 )
 
@@ -48,7 +49,7 @@ func pathInSnapshot(handle C.stardust_snapshot, path *C.stardust_const_char) (ob
 	case path == nil:
 		return objectPath{}, nullArgumentError("path")
 	}
-	return objectPath{s.database.db, s.database, s.view.Objects(), withoutDots(C.GoString(path))}, nil
+	return objectPath{s.database.db, s.database, stardust.Objects(s.view.Tree()), withoutDots(C.GoString(path))}, nil
 }
 
 // withoutDots drops each "." of a path, which programs write for the root or in front of a name.
@@ -65,7 +66,7 @@ func withoutDots(path string) string {
 	return strings.Join(names, "/")
 }
 
-func (p objectPath) tree() stardust.Tree { return p.objects.Tree() }
+func (p objectPath) tree() stardust.Tree { return stardust.Tree(p.objects) }
 
 func (p objectPath) invalidError(code, why string) error {
 	return &stardust.Error{Status: stardust.StatusInvalidArgument, Code: code, Message: "path " + tree.Quote(p.path) + ": " + why}
@@ -185,7 +186,7 @@ func (p objectPath) withModTime(info *stardust.FileInfo) (_ datedNode, err error
 	r, modified := info.Record, info.ModTime()
 	year := modified.UTC().Year()
 	if year < 0 || year > 9999 { // RFC 3339 has four digits
-		if modified, err = p.db.RevisionTime(r.Revision); errors.Is(err, stardust.StatusNotFound) {
+		if modified, err = (*core.DB)(p.db).RevisionTime(r.Revision); errors.Is(err, stardust.StatusNotFound) {
 			err = nil // the log has forgotten the revision's time
 		}
 	}

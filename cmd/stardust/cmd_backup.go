@@ -32,11 +32,11 @@ appears only when complete. To back up a directory, use stardust import.`,
 			ctx := cmd.Context()
 			err := e.Read(ctx, args[0], nil, func(s *open.Session) error {
 				b := e.NewBar("backup", 0)
-				var last stardust.BackupProgress
+				var last stardust.ScanProgress
 				err := s.DB.Backup(ctx, args[1], &stardust.BackupOptions{
-					Progress: func(p stardust.BackupProgress) {
+					Progress: func(p stardust.ScanProgress) {
 						last = p
-						b.Check(p)
+						b.Scan(p)
 					},
 				})
 				b.Done(last.Bytes)

@@ -176,7 +176,7 @@ func describeDamage(err error) string {
 func runCheck(ctx context.Context, e *env, s *open.Session, asJSON bool) (*stardust.CheckReport, error) {
 	b := e.NewBar("check", 0)
 	report, err := s.DB.Check(ctx, &stardust.CheckOptions{
-		Progress: b.Check,
+		Progress: b.Scan,
 		Problem:  func(err error) { b.Printf("damaged: %s", ui.Explain(err)) },
 	})
 	b.Done(report.Bytes)
@@ -228,7 +228,7 @@ func repair(ctx context.Context, e *env, file, other string) error {
 		return err
 	}
 	b := e.NewBar("repair", 0)
-	report, err := salvageInPlace(ctx, e, file, other, &stardust.RepairOptions{Encryption: keys, Logger: e.Logger(), Progress: b.Salvage})
+	report, err := salvageInPlace(ctx, e, file, other, &stardust.RepairOptions{Encryption: keys, Logger: e.Logger(), Progress: b.Scan})
 	b.Done(0)
 	if status.HasCode(err, stardust.CodeNotLocal) {
 		return fmt.Errorf("%s has only a part of its content, and a repair would drop the rest: clone the bucket again; stardust salvage saves what was not pushed", ui.Quote(file))

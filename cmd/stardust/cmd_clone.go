@@ -10,6 +10,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -90,7 +91,7 @@ is then 1. FILE is then a new database, which cannot push to that bucket or pull
 func runClone(ctx context.Context, e *env, from open.Remote, file string, asJSON bool, options *bucketdb.PullOptions) error {
 	if from.File != "" {
 		return from.InFile(ctx, &e.Opener, nil, false, func(other *stardust.DB) (err error) {
-			if options.Encryption, err = e.NewEncryption(ctx, other.Encrypted()); err != nil {
+			if options.Encryption, err = e.NewEncryption(ctx, (*core.DB)(other).Encrypted()); err != nil {
 				return err
 			}
 			return runReplication(e, "clone", "Cloned", from, asJSON, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {

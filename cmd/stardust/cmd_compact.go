@@ -62,8 +62,8 @@ func compact(ctx context.Context, e *env, file string, g *gcFlags) error {
 
 func runCompact(ctx context.Context, s *open.Session, e *env, asJSON bool) error {
 	b := e.NewBar("compact", 0)
-	var last stardust.CompactProgress
-	report, err := s.DB.Compact(ctx, &stardust.CompactOptions{Progress: func(p stardust.CompactProgress) {
+	var last stardust.ScanProgress
+	report, err := s.DB.Compact(ctx, &stardust.CompactOptions{Progress: func(p stardust.ScanProgress) {
 		last = p
 		b.SetTotal(p.TotalBytes)
 		b.Set(p.Bytes)

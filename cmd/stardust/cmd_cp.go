@@ -6,10 +6,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/internal/db/core"
 )
 
 // cpAdvice is the advice for a user who tries to copy into or out of the database with cp.
@@ -37,7 +37,7 @@ existing file gets a new version, and an existing directory keeps its other entr
 		},
 		GroupID: groupChange,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			err := writeAsOneRun(cmd.Context(), e, args[0], false, stardust.RunOptions{Command: "cp"}, func(ctx context.Context, s *open.Session) error {
+			err := writeAsOneRun(cmd.Context(), e, args[0], false, core.RunOptions{Command: "cp"}, func(ctx context.Context, s *open.Session) error {
 				return runCp(ctx, e, s, &at, args[1:len(args)-1], args[len(args)-1])
 			})
 			return ui.Stopped(cmd.Context(), err, "what was copied so far is kept")

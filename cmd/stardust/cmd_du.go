@@ -7,6 +7,8 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/internal/db/core"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 func newDuCommand(e *env) *cobra.Command {
@@ -47,12 +49,12 @@ the parts may add up to more than the total.`,
 
 // diskUsage returns the usage of the directories in a path, unless only a summary is wanted, and
 // then its own. The paths are absolute.
-func diskUsage(tree stardust.Tree, path string, summary bool) ([]stardust.Usage, error) {
-	top, err := tree.Resolve(path)
+func diskUsage(tree stardust.Tree, path string, summary bool) ([]core.Usage, error) {
+	top, err := nodes.Resolve(tree, path)
 	if err != nil {
 		return nil, err
 	}
-	total, all, err := tree.Usage(top.Entity)
+	total, all, err := core.Tree(tree).Usage(top.Entity)
 	if err != nil {
 		return nil, err
 	}
@@ -66,7 +68,7 @@ func diskUsage(tree stardust.Tree, path string, summary bool) ([]stardust.Usage,
 	return append(all, total), nil
 }
 
-func printDiskUsage(e *env, all []stardust.Usage, size *sizeFormat, asJSON bool) error {
+func printDiskUsage(e *env, all []core.Usage, size *sizeFormat, asJSON bool) error {
 	if asJSON {
 		for _, s := range all {
 			if err := e.PrintJSON(s); err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/base/localname"
 	"github.com/stardustdb/stardust/internal/base/status"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 func newExportCommand(e *env) *cobra.Command {
@@ -119,7 +120,7 @@ func (t *transferFlags) runExport(ctx context.Context, e *env, s *open.Session, 
 	if options.DryRun {
 		verb, removed = "Would export", "would remove"
 	}
-	report, err := s.Tree.Export(ctx, r.Entity, to, options)
+	report, err := s.Tree.Export(ctx, path, to, options)
 	summed()
 	b.Done(report.Bytes)
 	noticeMetadataDifferences(e, report, options)
@@ -154,7 +155,7 @@ func countExportBytes(ctx context.Context, s *open.Session, entity int64, b *ui.
 	var running sync.WaitGroup
 	running.Go(func() {
 		total := int64(0)
-		for entry, err := range s.Tree.WithContext(ctx).Walk(entity) {
+		for entry, err := range nodes.Walk(s.Tree.WithContext(ctx), entity) {
 			if err != nil || ctx.Err() != nil {
 				return // the export reports the error
 			}

@@ -18,6 +18,8 @@ import (
 	"github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/internal/base/localname"
 	"github.com/stardustdb/stardust/internal/base/system"
+	"github.com/stardustdb/stardust/internal/db/core"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
 
@@ -64,7 +66,9 @@ func runGet(ctx context.Context, e *env, s *open.Session, path, local string, re
 	if err != nil {
 		return err
 	}
-	content := func(to io.Writer, old io.ReaderAt) (int64, error) { return s.Tree.WriteReusing(to, r.Digest, old) }
+	content := func(to io.Writer, old io.ReaderAt) (int64, error) {
+		return core.Tree(s.Tree).WriteReusing(to, r.Digest, old)
+	}
 	if local == "-" {
 		_, err := content(e.Out, nil)
 		return err
@@ -73,10 +77,10 @@ func runGet(ctx context.Context, e *env, s *open.Session, path, local string, re
 	if err != nil {
 		return err
 	}
-	if old, err := os.Lstat(filepath.Join(directory, name)); err == nil && s.DB.Owns(old) {
+	if old, err := os.Lstat(filepath.Join(directory, name)); err == nil && (*core.DB)(s.DB).Owns(old) {
 		return ui.About(ui.Quote(filepath.Join(directory, name)), errors.New("is the database, and is not overwritten"))
 	}
-	known, err := s.Tree.FileAttributes(r.Entity)
+	known, err := nodes.FileAttributes(s.Tree, r.Entity)
 	if err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/db/core"
 )
 
 func newHealCommand(e *env) *cobra.Command {
@@ -49,7 +50,7 @@ func runHeal(ctx context.Context, e *env, file, from string) error {
 	}
 	return e.WriteAlone(ctx, file, false, func(s *open.Session) error {
 		if !info.IsDir() {
-			if s.DB.Encrypted() {
+			if (*core.DB)(s.DB).Encrypted() {
 				e.Keys.AllowPlain(from)
 			}
 			return e.ReadBeside(ctx, from, func(other *stardust.DB) error {
@@ -65,7 +66,7 @@ func runHeal(ctx context.Context, e *env, file, from string) error {
 
 func heal(ctx context.Context, e *env, db *stardust.DB, from string, options stardust.HealOptions) error {
 	b := e.NewBar("check", 0)
-	options.Progress = b.Check
+	options.Progress = b.Scan
 	options.Skipped = func(err error) { e.Notice("skipped: %s", ui.Explain(err)) }
 	report, err := db.Heal(ctx, &options)
 	b.Done(0)

@@ -21,6 +21,8 @@ import (
 	"github.com/stardustdb/stardust/internal/base/parse"
 	"github.com/stardustdb/stardust/internal/base/system"
 	queue "github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/db/core"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/transfer"
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
@@ -260,7 +262,7 @@ func (im *importFlags) setTag(ctx context.Context, e *env, s *open.Session, repo
 		return nil
 	}
 	// The tag's commit has the time of the import. --print-commit prints the import's own commit, which undo takes.
-	return s.DB.Run(queue.WithTracker(ctx, nil), &stardust.RunOptions{Time: im.time}, func(ctx context.Context) error {
+	return (*core.DB)(s.DB).Run(queue.WithTracker(ctx, nil), &core.RunOptions{Time: im.time}, func(ctx context.Context) error {
 		return moveTag(ctx, e, s.DB, im.tag, revision)
 	})
 }
@@ -268,7 +270,7 @@ func (im *importFlags) setTag(ctx context.Context, e *env, s *open.Session, repo
 // checkNoFileInPath returns an error if a file is at a path, or in place of one of its directories.
 func checkNoFileInPath(s *open.Session, path string) error {
 	for ; path != ""; path, _ = splitPath(path) {
-		if r, err := s.Tree.Resolve(path); err == nil && !isDirectory(r) {
+		if r, err := nodes.Resolve(s.Tree, path); err == nil && !isDirectory(r) {
 			return ui.About(absolutePath(path), open.ErrNotDirectory)
 		}
 	}
@@ -392,7 +394,7 @@ func checkSecondSource(ctx context.Context, e *env, file, dir, path string) erro
 		return nil
 	}
 	return e.ReadOrNothing(ctx, file, func(s *open.Session) error {
-		if _, err := s.Tree.Resolve(cleanPath(path)); !errors.Is(err, stardust.StatusNotFound) {
+		if _, err := nodes.Resolve(s.Tree, cleanPath(path)); !errors.Is(err, stardust.StatusNotFound) {
 			return nil // the import reports any other error
 		}
 		destination := absolutePath(cleanPath(path))

@@ -13,6 +13,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/db/core"
 )
 
 func newInfoCommand(e *env) *cobra.Command {
@@ -61,7 +62,7 @@ func newInfoCommand(e *env) *cobra.Command {
 // reportUnfinishedUploads prints a notice about a bucket's unfinished uploads, whose space no
 // retention policy frees.
 func reportUnfinishedUploads(ctx context.Context, e *env, db *stardust.DB) {
-	size, _ := db.UnfinishedBytes(ctx) // reporting damage is left to check
+	size, _ := (*core.DB)(db).UnfinishedBytes(ctx) // reporting damage is left to check
 	if size > 0 {
 		e.Notice("%s belong to unfinished uploads; stardust forget --unnamed frees that, once no machine is importing", ui.Size(size))
 	}
@@ -79,7 +80,7 @@ func reportQuietSeries(e *env, all []stardust.Series) {
 type retentionInfo struct {
 	Policies []policyInfo      `json:"policies,omitempty"`
 	Series   []stardust.Series `json:"series,omitempty"`
-	Places   []stardust.Place  `json:"places,omitempty"`
+	Places   []core.Place      `json:"places,omitempty"`
 }
 
 type policyInfo struct {
@@ -99,7 +100,7 @@ func readRetention(ctx context.Context, e *env, db *stardust.DB) (r retentionInf
 	if err != nil {
 		e.Notice("cannot list the policies and series: %s", ui.Explain(err))
 	}
-	r.Places, err = db.Places(ctx)
+	r.Places, err = (*core.DB)(db).Places(ctx)
 	if err != nil {
 		e.Notice("cannot list the remotes: %s", ui.Explain(err))
 	}

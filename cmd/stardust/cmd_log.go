@@ -15,6 +15,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/history"
 	"github.com/stardustdb/stardust/internal/base/parse"
+	"github.com/stardustdb/stardust/internal/history/reads"
 )
 
 // maxPrintedChanges is how many changes of a transaction log prints without --all.
@@ -108,7 +109,7 @@ func (h *logFlags) printLog(ctx context.Context, e *env, s *open.Session, at *re
 
 // printEntry prints a run or a commit.
 func (h *logFlags) printEntry(e *env, entry *history.Entry) error {
-	t, changes := &entry.Transaction, &entry.Changes
+	t, changes := &entry.Commit, &entry.Changes
 	show := newChanges(changes.List)
 	if entry.Run != nil && entry.Run.Stepwise {
 		entry.Run = nil // the list of changes describes a stepwise run well enough
@@ -124,7 +125,7 @@ func (h *logFlags) printEntry(e *env, entry *history.Entry) error {
 			Gone     bool                  `json:"forgotten,omitempty"`
 			Run      *stardust.Run         `json:"run,omitempty"`
 			Purged   int64                 `json:"purged,omitempty"`
-		}{t.ID, t.Time, t.Message(), entry.Tags, changes.Merges, show, t.Forgotten, entry.Run, t.Purged()})
+		}{t.ID, t.Time, t.Message(), entry.Tags, changes.Merges, show, t.Forgotten, entry.Run, reads.Purged(t)})
 	}
 	e.Printf("revision %-8d %s  %s\n", t.ID, parse.FormatTime(t.Time.Local(), entry.Next), h.headline(e, entry))
 	for line := range strings.Lines(t.Message()) {
@@ -145,7 +146,7 @@ func (h *logFlags) printEntry(e *env, entry *history.Entry) error {
 
 // headline says in one line what a transaction did, and which tags name it.
 func (h *logFlags) headline(e *env, entry *history.Entry) string {
-	t, parts := &entry.Transaction, []string{}
+	t, parts := &entry.Commit, []string{}
 	for _, merge := range entry.Changes.Merges {
 		name := func(path string) string { return e.Name(cmp.Or(path, "a directory that is gone")) }
 		parts = append(parts, "merge of "+name(merge.Source)+" into "+name(merge.Target))
@@ -153,8 +154,8 @@ func (h *logFlags) headline(e *env, entry *history.Entry) string {
 	if text := summarizeChanges(entry.Changes.Counts); text != "" {
 		parts = append(parts, text)
 	}
-	if t.Purged() > 0 {
-		parts = append(parts, "purged "+ui.Plural(t.Purged(), "file or directory", "files and directories")+" from all revisions")
+	if reads.Purged(t) > 0 {
+		parts = append(parts, "purged "+ui.Plural(reads.Purged(t), "file or directory", "files and directories")+" from all revisions")
 	}
 	for _, name := range entry.EditedTags() {
 		parts = append(parts, "tag "+name)

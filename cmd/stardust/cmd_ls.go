@@ -11,6 +11,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/internal/base/attributes"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 // nodePrinter holds the flags that say how ls and find print nodes.
@@ -143,7 +144,7 @@ func (l *nodePrinter) print(e *env, path, name string, r stardust.Record) error 
 
 // withMetadata puts a node's permissions and time before its name, and a link's target after it.
 func (l *nodePrinter) withMetadata(e *env, name string, r *stardust.Record) (string, error) {
-	known, err := l.tree.FileAttributes(r.Entity)
+	known, err := nodes.FileAttributes(l.tree, r.Entity)
 	if err != nil {
 		return "", err
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/history"
 	"github.com/stardustdb/stardust/internal/base/status"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 // mergeFlags holds the arguments and flags of merge.
@@ -96,7 +97,7 @@ func (m *mergeFlags) adviseOnCatchingUp(e *env, s *open.Session, file string) er
 	var next string
 	for number, err := 2, error(nil); err == nil; number++ {
 		next = fmt.Sprintf("%s-%d", m.target, number)
-		_, err = s.DB.Tree().Resolve(next)
+		_, err = nodes.Resolve(s.DB.Tree(), next)
 	}
 	origin, branch := m.source, m.target
 	e.Warn("To publish the work of %s, run", ui.Quote(branch))

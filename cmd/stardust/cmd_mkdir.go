@@ -9,6 +9,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/db/core"
 )
 
 func newMkdirCommand(e *env) *cobra.Command {
@@ -23,7 +24,7 @@ parents are created in the same commit, and an existing directory is not an erro
 		Args:    requireArguments(2, -1),
 		GroupID: groupChange,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return writeAsOneRun(cmd.Context(), e, args[0], true, stardust.RunOptions{Command: "mkdir"}, func(_ context.Context, s *open.Session) error {
+			return writeAsOneRun(cmd.Context(), e, args[0], true, core.RunOptions{Command: "mkdir"}, func(_ context.Context, s *open.Session) error {
 				for _, path := range args[1:] {
 					if err := makeDirectory(s, cleanPath(path), parents); err != nil {
 						return err
@@ -40,7 +41,7 @@ parents are created in the same commit, and an existing directory is not an erro
 
 func makeDirectory(s *open.Session, path string, parents bool) error {
 	if parents {
-		_, err := makeDirectories(s, path)
+		err := makeDirectories(s, path)
 		return err
 	}
 	directory, name := splitPath(path)

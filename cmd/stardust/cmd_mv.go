@@ -10,6 +10,8 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/base/treepath"
+	"github.com/stardustdb/stardust/internal/db/core"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 func newMvCommand(e *env) *cobra.Command {
@@ -27,7 +29,7 @@ directory.`,
 		Args:    requireArguments(3, -1),
 		GroupID: groupChange,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return writeAsOneRun(cmd.Context(), e, args[0], false, stardust.RunOptions{Command: "mv"}, func(_ context.Context, s *open.Session) error {
+			return writeAsOneRun(cmd.Context(), e, args[0], false, core.RunOptions{Command: "mv"}, func(_ context.Context, s *open.Session) error {
 				sources := args[1 : len(args)-1]
 				d, err := findDestination(s, args[len(args)-1], len(sources) > 1)
 				if err != nil {
@@ -64,7 +66,7 @@ func warnOfPoliciesLeftBehind(e *env, policies []stardust.ForgetOptions, from st
 }
 
 func moveNodes(s *open.Session, source string, d destination, replace bool) error {
-	r, err := s.Tree.Resolve(source)
+	r, err := nodes.Resolve(s.Tree, source)
 	if err != nil {
 		return err
 	}

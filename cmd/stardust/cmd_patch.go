@@ -10,6 +10,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 // maxPatch bounds the text of a patch, in bytes.
@@ -69,14 +70,14 @@ func readPatch(ctx context.Context, e *env, text string) (*stardust.Document, er
 }
 
 func patchNode(ctx context.Context, s *open.Session, e *env, path string, patch *stardust.Document, expected int64) error {
-	r, err := s.Tree.Resolve(path)
+	r, err := nodes.Resolve(s.Tree, path)
 	if err != nil {
 		return err
 	}
 	if r.Entity == 0 {
 		return ui.About("/", fmt.Errorf("the root directory has no attributes"))
 	}
-	attributes, err := s.DB.PatchContext(ctx, r.Entity, patch, expected)
+	attributes, err := nodes.Patch(s.DB.Tree().WithContext(ctx), r.Entity, patch, expected)
 	if err != nil {
 		return ui.About(absolutePath(path), err)
 	}

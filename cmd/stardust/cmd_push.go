@@ -17,6 +17,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/base/clock"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -198,7 +199,7 @@ func (p *pushCommand) withTargetStore(ctx context.Context, db *stardust.DB, to o
 		if p.toOrigin && !p.env.NoCreate && errors.Is(open.CheckDatabase(ctx, store), bucketdb.ErrNoDatabase) {
 			return errors.New("the file came from here or was pushed here, but the database is gone; name the URL to start a new one")
 		}
-		if err := checkNewBucket(ctx, p.env, to, store, db.Encrypted(), "add --encrypt, or --plain"); err != nil {
+		if err := checkNewBucket(ctx, p.env, to, store, (*core.DB)(db).Encrypted(), "add --encrypt, or --plain"); err != nil {
 			return err
 		}
 		store, err := p.env.UnlockNew(ctx, store, db)
@@ -233,7 +234,7 @@ func (p *pushCommand) pushToFile(ctx context.Context, file string, db *stardust.
 			return err
 		}
 		p.env.Remember(to.File)
-		if err := p.env.RefuseUnencrypted(ui.Quote(file)); err != nil && !db.Encrypted() {
+		if err := p.env.RefuseUnencrypted(ui.Quote(file)); err != nil && !(*core.DB)(db).Encrypted() {
 			return err
 		}
 		return p.runPush(to, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {

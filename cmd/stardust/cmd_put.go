@@ -24,6 +24,7 @@ import (
 	"github.com/stardustdb/stardust/internal/base/localname"
 	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/internal/base/system"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/storage/container"
 	"github.com/stardustdb/stardust/internal/transfer"
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
@@ -170,7 +171,7 @@ func (p *putFlags) run(ctx context.Context, e *env, file string, locals []string
 	return ui.Stopped(ctx, err, outcome)
 }
 
-func (p *putFlags) runOptions() stardust.RunOptions {
+func (p *putFlags) runOptions() core.RunOptions {
 	return *p.job.runOptions("put")
 }
 
@@ -180,7 +181,7 @@ func (p *putFlags) makeParents(s *open.Session, to string, several bool) error {
 	if !several && to != "" && to[len(to)-1] != '/' {
 		directory, _ = splitPath(directory)
 	}
-	_, err := makeDirectories(s, directory)
+	err := makeDirectories(s, directory)
 	return err
 }
 
@@ -243,7 +244,7 @@ func (p *putFlags) store(e *env, s *open.Session, path string, source io.Reader,
 	return e.PrintJSON(struct {
 		nodeJSON
 		Deduplicated bool `json:"deduplicated"`
-	}{newNode(path, r), upload.Deduplicated()})
+	}{newNode(path, r), (*core.Stream)(upload).Deduplicated()})
 }
 
 // statSymlink describes a symbolic link that is not to be followed, and returns nil for
@@ -429,7 +430,7 @@ var errOwnFile = errors.New("is the database; not stored")
 
 func isDatabaseFile(s *open.Session, f *os.File) bool {
 	info, err := f.Stat()
-	return err == nil && s.DB.Owns(info)
+	return err == nil && (*core.DB)(s.DB).Owns(info)
 }
 
 // refuseDatabaseStream returns a reader of a stream that fails with errOwnFile if the stream begins

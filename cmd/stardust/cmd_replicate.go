@@ -20,6 +20,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/base/clock"
 	"github.com/stardustdb/stardust/internal/base/status"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -292,7 +293,7 @@ func (r *replicateCommand) connect(ctx context.Context, db *stardust.DB, patient
 func (r *replicateCommand) unlock(ctx context.Context, store objectstore.Store, db *stardust.DB) (objectstore.Store, error) {
 	e := r.env
 	var err error
-	if db == nil || !db.Encrypted() { // for an encrypted file, GuardPush uses that file's key
+	if db == nil || !(*core.DB)(db).Encrypted() { // for an encrypted file, GuardPush uses that file's key
 		store, err = e.UnlockNew(ctx, store, db)
 	}
 	if err != nil {

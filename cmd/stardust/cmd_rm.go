@@ -10,6 +10,8 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/base/status"
+	"github.com/stardustdb/stardust/internal/db/core"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 var errRoot = errors.New("is the root directory, which cannot be moved or removed")
@@ -34,7 +36,7 @@ for that is split, and says so.`,
 		GroupID: groupChange,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
-			err := writeAsOneRun(ctx, e, args[0], false, stardust.RunOptions{Command: "rm"}, func(_ context.Context, s *open.Session) error {
+			err := writeAsOneRun(ctx, e, args[0], false, core.RunOptions{Command: "rm"}, func(_ context.Context, s *open.Session) error {
 				return r.remove(e, s.Tree, args[1:])
 			})
 			return ui.Stopped(ctx, err, "what was removed so far stays removed; run the same command again to continue")
@@ -50,7 +52,7 @@ func (r rmFlags) remove(e *env, tree stardust.Tree, paths []string) error {
 	var trees []string
 	for _, path := range paths {
 		path = cleanPath(path)
-		record, err := tree.Resolve(path)
+		record, err := nodes.Resolve(tree, path)
 		switch {
 		case err != nil && r.force && isMissing(err):
 		case err != nil:

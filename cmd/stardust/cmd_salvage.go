@@ -97,7 +97,7 @@ func salvageTo(ctx context.Context, e *env, from, to string) (*stardust.SalvageR
 	b := e.NewBar("salvage", 0)
 	report, err := stardust.Salvage(ctx, from, to, &stardust.SalvageOptions{
 		Encryption: keys, NewEncryption: newKeys,
-		Progress: b.Salvage,
+		Progress: b.Scan,
 	})
 	b.Done(0)
 	return report, ui.Stopped(ctx, err, "no new database was made")

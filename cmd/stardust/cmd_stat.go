@@ -8,8 +8,9 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/history/reads"
-	"github.com/stardustdb/stardust/internal/inside"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 // nodeDetails is what the stat command shows of a node beyond its record.
@@ -76,13 +77,13 @@ func detailsOf(s *open.Session, path string, latest bool) (nodeDetails, error) {
 	if d.Time, err = commitTime(s, r.Revision); err != nil {
 		return d, err
 	}
-	versions, err := inside.Of(s.Tree).CountVersions(r.Entity)
+	versions, err := core.Tree(s.Tree).CountVersions(r.Entity)
 	if err != nil {
 		return d, err
 	}
 	d.Versions = int(versions)
 	if !isDirectory(r) {
-		for _, err := range s.Tree.Chunks(r.Digest) {
+		for _, err := range core.Tree(s.Tree).Chunks(r.Digest) {
 			if err != nil {
 				return d, err
 			}
@@ -90,7 +91,7 @@ func detailsOf(s *open.Session, path string, latest bool) (nodeDetails, error) {
 		}
 	}
 	if latest {
-		attributes, err := s.DB.Attributes(r.Entity)
+		attributes, err := nodes.LatestAttributes(s.DB, r.Entity)
 		if err != nil {
 			return d, err
 		}

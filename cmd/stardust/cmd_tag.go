@@ -9,6 +9,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/db/core"
 )
 
 func newTagCommand(e *env) *cobra.Command {
@@ -56,7 +57,7 @@ func setTag(ctx context.Context, e *env, s *open.Session, name string, at *revis
 
 // moveTag sets a tag, and warns if that takes the tag from another revision, which may then be forgotten.
 func moveTag(ctx context.Context, e *env, db *stardust.DB, name string, revision int64) error {
-	old, missing := db.TagRevision(name)
+	old, missing := (*core.DB)(db).TagRevision(name)
 	if err := db.SetTag(ctx, name, revision); err != nil {
 		return err
 	}

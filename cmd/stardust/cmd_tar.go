@@ -32,11 +32,7 @@ when unpacked. Use export or get to restore holes.`,
 				return errors.New("standard output is a terminal; send the archive to a file or a pipe")
 			}
 			return e.Read(ctx, args[0], at.forCopyOf(optionalArgument(args, 1)), func(s *open.Session) error {
-				r, err := s.Tree.Resolve(cleanPath(optionalArgument(args, 1)))
-				if err != nil {
-					return err
-				}
-				return s.Tree.ExportTar(ctx, r.Entity, e.Out, &keep.Preserve)
+				return s.Tree.ExportTar(ctx, cleanPath(optionalArgument(args, 1)), e.Out, &keep.Preserve)
 			})
 		},
 		ValidArgsFunction: complete(e, completeFile, completePath),

@@ -8,6 +8,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 // treePrinter holds the flags and totals of the tree command.
@@ -68,7 +69,7 @@ func (b *treeLevel) readNextChild() (err error) {
 // draw draws the tree beneath a path. It keeps one branch a level, and never
 // recurses.
 func (d *treePrinter) draw(e *env, s *open.Session, path string) error {
-	top, err := s.Tree.Resolve(path)
+	top, err := nodes.Resolve(s.Tree, path)
 	if err != nil {
 		return err
 	}

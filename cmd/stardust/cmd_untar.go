@@ -59,12 +59,11 @@ func (t *transferFlags) untar(ctx context.Context, e *env, file, into string, ke
 	}
 	err = e.Write(ctx, file, true, func(s *open.Session) error {
 		return inRun(ctx, s, job.runOptions("untar", into), func(ctx context.Context, s *open.Session) error {
-			entity, err := makeDirectories(s, into)
-			if err != nil {
+			if err := makeDirectories(s, into); err != nil {
 				return err
 			}
 			b := e.NewBar("untar", 0)
-			report, err := s.Tree.ImportTar(ctx, in, entity, &stardust.ImportOptions{
+			report, err := s.Tree.ImportTar(ctx, in, into, &stardust.ImportOptions{
 				Progress: t.progress(b), Problem: t.problemPrinter(b), Preserve: keep.Preserve, JoinedArchives: true, EndsRun: true,
 			})
 			b.Done(report.Bytes)

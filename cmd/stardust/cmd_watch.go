@@ -19,6 +19,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/base/ignore"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/db/holder"
 	"github.com/stardustdb/stardust/internal/storage/container"
 	"github.com/stardustdb/stardust/internal/transfer"
@@ -394,7 +395,7 @@ func (x *retentionRunner) apply(ctx context.Context, e *env, db *stardust.DB) {
 	if began.Before(x.next) {
 		return
 	}
-	err := db.Expire(ctx, &stardust.MaintainOptions{Zone: time.Local, Logger: e.ServiceLogger()})
+	err := (*core.DB)(db).Expire(ctx, &core.MaintainOptions{Zone: time.Local, Logger: e.ServiceLogger()})
 	now := e.Now()
 	x.next = now.Add(expiryPauseFactor * now.Sub(began))
 	if err == nil || ctx.Err() != nil || now.Before(x.nextWarning) {

@@ -10,6 +10,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 // completer proposes values for one argument; args are those before it.
@@ -56,7 +57,7 @@ func completePath(e *env, cmd *cobra.Command, args []string, typed string) ([]co
 	local := *e
 	local.Upstream = ""
 	_ = local.Read(cmd.Context(), args[0], nil, func(s *open.Session) error {
-		r, err := s.Tree.Resolve(cleanPath(typedDirectory))
+		r, err := nodes.Resolve(s.Tree, cleanPath(typedDirectory))
 		if err == nil {
 			names, whole, err = completeInTree(s, r.Entity, prefix)
 		}
@@ -104,7 +105,7 @@ func childrenWithPrefix(s *open.Session, directory int64, prefix string) iter.Se
 				return
 			}
 		}
-		for child, err := range s.Tree.ChildrenAfter(directory, prefix) {
+		for child, err := range nodes.ChildrenAfter(s.Tree, directory, prefix) {
 			if err == nil && !strings.HasPrefix(child.Name, prefix) || !yield(child, err) {
 				return
 			}
@@ -122,7 +123,7 @@ func prefixContinuations(s *open.Session, directory int64, prefix string) ([]str
 			found = append(found, prefix)
 		}
 		for at := prefix; len(found) < maxCompletions; {
-			next, err := firstName(s.Tree.ChildrenAfter(directory, at))
+			next, err := firstName(nodes.ChildrenAfter(s.Tree, directory, at))
 			if err != nil || !strings.HasPrefix(next, prefix) || next == "" {
 				if len(found) == 0 {
 					return nil, err

@@ -102,7 +102,7 @@ func (m *model) record(j job) {
 		known = m.states[len(m.states)-1].revision
 	}
 	var lastOfRun *state
-	for t, err := range m.db.Transactions(known + 1) {
+	for t, err := range m.db.Tree().Commits(known + 1) {
 		m.must(err)
 		s := &state{revision: t.ID, time: t.Time, files: m.read(t.ID), sameTree: true}
 		for _, fact := range t.Facts {

@@ -33,6 +33,7 @@ import (
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/gateway/accounts"
 	"github.com/stardustdb/stardust/internal/gateway/server"
 	"github.com/stardustdb/stardust/internal/testing/kit"
@@ -70,7 +71,7 @@ func TestTheDoorsCatchPlantedBugs(t *testing.T) {
 		"deleting a version erases it": {
 			File:  root + "gateway/dbstore/delete.go",
 			Right: "marks = append(marks, s.deletedVersionMark(path, record))",
-			Wrong: "_, _ = s.db.ForgetVersions(ctx, []stardust.Record{record})",
+			Wrong: "_, _ = s.db.Purge(ctx, []string{record.Name}, nil)",
 		},
 		"a key sees what its directory held elsewhere": {
 			File: root + "gateway/dbstore/versions.go", Right: "if !grant.From(ctx).Bounded() {", Wrong: "if true {",
@@ -200,7 +201,7 @@ func (w *world) start() {
 	e := w.env()
 	db, err := stardust.Open(w.file, e.Options(false))
 	w.must(err)
-	dismiss, err := db.AcceptGuests()
+	dismiss, err := (*core.DB)(db).AcceptGuests()
 	w.must(err)
 	endpoint, err := s3Handler(e, map[string]*stardust.DB{"": db}, &databaseServeFlags{s3: true}, w.people)
 	w.must(err)
@@ -241,7 +242,7 @@ func (w *world) kill() {
 // expire applies the stored policy as a running server does, and returns what it logged.
 func (w *world) expire() string {
 	log := new(logtest.Log)
-	w.must(w.db.Expire(w.Context(), &stardust.MaintainOptions{Zone: time.Local, Logger: log.Logger(slog.LevelInfo)}))
+	w.must((*core.DB)(w.db).Expire(w.Context(), &core.MaintainOptions{Zone: time.Local, Logger: log.Logger(slog.LevelInfo)}))
 	return log.String()
 }
 
@@ -424,9 +425,9 @@ func (m *model) importFiles() {
 func (m *model) killImport() {
 	m.addTrace("an import is killed")
 	killed := errors.New("killed")
-	options := &stardust.RunOptions{Host: "one", Destinations: []string{"/backups/home"}}
+	options := &core.RunOptions{Host: "one", Destinations: []string{"/backups/home"}}
 	m.write(job{oneRun: true, unfinished: true}, options.Destinations, func() {
-		err := m.db.Run(m.Context(), options, func(ctx context.Context) error {
+		err := (*core.DB)(m.db).Run(m.Context(), options, func(ctx context.Context) error {
 			_, err := m.db.Tree().WithContext(ctx).Put("/backups/home/a", strings.NewReader(m.content()), &stardust.PutOptions{Parents: true})
 			return cmp.Or(err, killed)
 		})

@@ -15,6 +15,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/base/treepath"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/db/retain"
 )
 
@@ -201,8 +202,8 @@ func (j *jobFlags) addFlags(cmd *cobra.Command) {
 }
 
 // runOptions returns the options of a command's run, with the host and series from the flags.
-func (j *jobFlags) runOptions(command string, destinations ...string) *stardust.RunOptions {
-	return &stardust.RunOptions{Command: command, Host: j.host, Series: j.series, Destinations: destinations}
+func (j *jobFlags) runOptions(command string, destinations ...string) *core.RunOptions {
+	return &core.RunOptions{Command: command, Host: j.host, Series: j.series, Destinations: destinations}
 }
 
 // checkSeries refuses a --series that no job may have, with a list of those that the database has.

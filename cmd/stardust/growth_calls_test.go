@@ -9,6 +9,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 // smallCall is a command line, a request, or a key of libraryCalls. world.age says what the words in capitals stand for.
@@ -163,7 +164,7 @@ var libraryCalls = map[string]func(w *world) error{
 	"absent name": func(w *world) error {
 		latest, err := w.db.Snapshot()
 		w.must(err)
-		if _, err := latest.Tree().Resolve("/work/box/f"); !errors.Is(err, stardust.StatusNotFound) {
+		if _, err := nodes.Resolve(latest.Tree(), "/work/box/f"); !errors.Is(err, stardust.StatusNotFound) {
 			return errors.Join(errors.New("the name is not absent"), err)
 		}
 		return nil
@@ -171,7 +172,7 @@ var libraryCalls = map[string]func(w *world) error{
 }
 
 func (w *world) lastChange(path string) error {
-	for _, err := range history.RunsWithChanges(w.Context(), w.db, 0, &history.ChangesOptions{Scope: history.Scope{Path: path}}) {
+	for _, err := range history.Runs(w.Context(), w.db, 0, &history.ChangesOptions{Scope: history.Scope{Path: path}, OmitUnchanged: true}) {
 		return err
 	}
 	return errors.New("the log is empty")

@@ -19,7 +19,9 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history"
 	"github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -216,7 +218,7 @@ func (w *world) age(large string) map[string]func() string {
 	w.pass(time.Hour)
 	w.write(w.Context(), "/work/box/f", "content")
 	record := func(path string) stardust.Record {
-		r, err := w.db.Tree().Resolve(path)
+		r, err := nodes.Resolve(w.db.Tree(), path)
 		w.must(err)
 		return r
 	}
@@ -254,8 +256,8 @@ func (w *world) inBatches(n int, edit func(b *stardust.Batch, i int) error) {
 // makeRuns makes runs that each change a file in their destination.
 func (w *world) makeRuns(n int, destination func(i int) string) {
 	for i := range n {
-		options := &stardust.RunOptions{Command: "import", Sources: []string{long + long}, Destinations: []string{destination(i)}}
-		w.must(w.db.Run(w.Context(), options, func(ctx context.Context) error {
+		options := &core.RunOptions{Command: "import", Sources: []string{long + long}, Destinations: []string{destination(i)}}
+		w.must((*core.DB)(w.db).Run(w.Context(), options, func(ctx context.Context) error {
 			w.write(ctx, destination(i)+"/a", i)
 			return nil
 		}))

@@ -20,6 +20,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/gateway/s3"
 	"github.com/stardustdb/stardust/internal/base/status"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/objectstore"
@@ -214,10 +215,10 @@ func TestWatchGoesOnBesideAGuestThatWaits(t *testing.T) {
 	}
 	defer guest.Close()
 	err = session.run(t.Context(), false, func(s *open.Session) error {
-		_, _, err := s.Tree.MakeDirectories("by watch")
+		_, _, err := nodes.MakeDirectories(s.Tree, "by watch")
 		return err
 	})
-	_, _, byGuest := guest.Tree().MakeDirectories("by watch/by the guest")
+	_, _, byGuest := nodes.MakeDirectories(guest.Tree(), "by watch/by the guest")
 	dismiss()
 	if err := errors.Join(err, byGuest, session.wait()); err != nil {
 		t.Error(err)

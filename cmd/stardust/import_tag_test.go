@@ -6,6 +6,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/history/reads"
 )
 
@@ -26,9 +27,9 @@ func TestAnImportBesideABusyWriterTagsItsOwnCommit(t *testing.T) {
 	for night := range 10 {
 		tag := fmt.Sprint("night", night)
 		w.succeeds("import", w.file, w.local(map[string]string{"a": tag}), "/backup", "--tag", tag)
-		revision, err := w.db.TagRevision(tag)
+		revision, err := (*core.DB)(w.db).TagRevision(tag)
 		w.must(err)
-		tagged, err := reads.TransactionAt(w.db, revision)
+		tagged, err := reads.CommitAt(w.db, revision)
 		w.must(err)
 		if run := tagged.Run(); run == nil || run.Command != "import" {
 			t.Errorf("%s names revision %d, which no import has made", tag, revision)

@@ -15,6 +15,8 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/db/core"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 )
@@ -46,7 +48,7 @@ func (w *world) putText(to, text string) int64 {
 
 // contentsOf returns what the readable revisions show at a path, each content once.
 func (w *world) contentsOf(path string) (contents []string) {
-	for t, err := range w.db.Transactions(0) {
+	for t, err := range w.db.Tree().Commits(0) {
 		w.must(err)
 		if content, there := w.read(t.ID)[path]; there && !slices.Contains(contents, content) {
 			contents = append(contents, content)
@@ -295,7 +297,7 @@ func TestRetentionKeepsWhatItPromises(t *testing.T) {
 		"compact fails while a reader keeps purged bytes": func(w *world) {
 			w.putText("/other", "text")
 			w.putText("/secret", strings.Repeat("secret", 1000))
-			record, err := w.db.Tree().Resolve("/secret")
+			record, err := nodes.Resolve(w.db.Tree(), "/secret")
 			w.must(err)
 			reader, err := w.db.Tree().Open(record.Digest)
 			w.must(err)
@@ -347,10 +349,10 @@ func (w *world) startReading(what string) (release func()) {
 	go func() {
 		defer into.Close()
 		if what == "tar" {
-			ended <- db.Tree().ExportTar(w.Context(), 0, into, nil)
+			ended <- db.Tree().ExportTar(w.Context(), "/", into, nil)
 			return
 		}
-		progress := func(stardust.BackupProgress) { _, _ = into.Write([]byte("two bytes or more")) }
+		progress := func(stardust.ScanProgress) { _, _ = into.Write([]byte("two bytes or more")) }
 		ended <- db.Backup(w.Context(), filepath.Join(w.dir, "backup"), &stardust.BackupOptions{Progress: progress})
 	}()
 	_, err = pipe.Read(make([]byte, 1))
@@ -547,7 +549,7 @@ func TestASeriesLastsUntilItsOwnerEndsIt(t *testing.T) {
 		},
 		"a commit that a purge has emptied still counts": func(w *world) {
 			w.do("mkdir", "/d")
-			_ = w.db.Run(w.Context(), &stardust.RunOptions{Destinations: []string{"/d"}}, func(ctx context.Context) error {
+			_ = (*core.DB)(w.db).Run(w.Context(), &core.RunOptions{Destinations: []string{"/d"}}, func(ctx context.Context) error {
 				_, err := w.db.Tree().WithContext(ctx).Put("/d/a", strings.NewReader("kept"), nil)
 				return errors.Join(err, errors.New("killed"))
 			})

@@ -13,6 +13,8 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/db/core"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -60,8 +62,8 @@ func TestATimeInTheMiddleOfARunSaysSo(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	err = db.Run(t.Context(), nil, func(ctx context.Context) error {
-		_, _, err := db.Tree().WithContext(ctx).MakeDirectories("half")
+	err = (*core.DB)(db).Run(t.Context(), nil, func(ctx context.Context) error {
+		_, _, err := nodes.MakeDirectories(db.Tree().WithContext(ctx), "half")
 		now = now.AddDate(0, 0, 1)
 		return err
 	})

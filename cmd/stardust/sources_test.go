@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -156,8 +156,8 @@ func TestEachRecurringSourceKeepsItsBackups(t *testing.T) {
 		},
 		"runs without a file system join the first series of their source": func(w *world) {
 			for _, old := range [][]string{{"0", w.dir + "/job"}, {"1", w.dir + "/job"}, {"other", w.dir + "/other"}} {
-				options := &stardust.RunOptions{Command: "import", Sources: old[1:], Destinations: []string{"/"}}
-				w.must(w.db.Run(w.Context(), options, func(ctx context.Context) error {
+				options := &core.RunOptions{Command: "import", Sources: old[1:], Destinations: []string{"/"}}
+				w.must((*core.DB)(w.db).Run(w.Context(), options, func(ctx context.Context) error {
 					_, err := w.db.Tree().WithContext(ctx).WriteFile("/f", []byte(old[0]), nil)
 					return err
 				}))

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -36,7 +37,7 @@ func TestWatchEndsBesideAStoppedHolder(t *testing.T) {
 	err := session.run(t.Context(), false, func(s *open.Session) error {
 		err := suspend(holder)
 		dismiss()
-		_, _, lost = s.Tree.MakeDirectories("by watch")
+		_, _, lost = nodes.MakeDirectories(s.Tree, "by watch")
 		return err
 	})
 	err = errors.Join(err, session.wait())

@@ -17,7 +17,9 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/base/localname"
 	"github.com/stardustdb/stardust/internal/base/system"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/history/reads"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 // cleanPath returns a path of the tree without leading, trailing and doubled
@@ -55,7 +57,7 @@ func isDirectory(r stardust.Record) bool { return r.Kind == stardust.KindDirecto
 
 // resolvePath returns the record at a path. If only earlier revisions have one, the error says which.
 func resolvePath(s *open.Session, p string) (stardust.Record, error) {
-	r, err := s.Tree.Resolve(p)
+	r, err := nodes.Resolve(s.Tree, p)
 	if !isMissing(err) {
 		return r, err
 	}
@@ -89,14 +91,14 @@ func (r *removedError) Error() string {
 // existsBelowFunc returns a function that reports whether something is at a path below a directory.
 func existsBelowFunc(s *open.Session, directory string) func(string) bool {
 	return func(p string) bool {
-		_, err := s.Tree.Resolve(cleanPath(join(directory, p)))
+		_, err := nodes.Resolve(s.Tree, cleanPath(join(directory, p)))
 		return err == nil
 	}
 }
 
 // directoryAt returns the record of a directory.
 func directoryAt(s *open.Session, p string) (stardust.Record, error) {
-	r, err := s.Tree.Resolve(p)
+	r, err := nodes.Resolve(s.Tree, p)
 	if err == nil && !isDirectory(r) {
 		err = ui.About(absolutePath(p), open.ErrNotDirectory)
 	}
@@ -217,18 +219,18 @@ func backslashesToSlashes(tree stardust.Tree, path string) string {
 // isLiteralBackslashName reports whether the backslashes in a path's last name are part of that name, and not
 // separators. They are if the tree has, or once had, a node of exactly that name.
 func isLiteralBackslashName(tree stardust.Tree, path string) bool {
-	r, err := tree.Resolve(path)
+	r, err := nodes.Resolve(tree, path)
 	if err == nil && (!isDirectory(r) || hasChildren(tree, r.Entity)) {
 		return true
 	}
 	// If the name is gone, or is the empty directory of a failed import, prefer reading its backslashes as
 	// separators.
 	directory, name := splitPath(path)
-	_, other := tree.Resolve(cleanPath(join(directory, filepath.ToSlash(name))))
+	_, other := nodes.Resolve(tree, cleanPath(join(directory, filepath.ToSlash(name))))
 	if other == nil {
 		return false
 	}
-	past, failed := tree.PathHistory(0, path)
+	past, failed := nodes.HistoryOfPath(tree, 0, path)
 	return err == nil || failed == nil && len(past.Versions()) > 0
 }
 
@@ -290,7 +292,7 @@ type destination struct {
 func findDestination(s *open.Session, raw string, several bool) (destination, error) {
 	p := cleanPath(raw)
 	mustHold := several || p == "" || strings.HasSuffix(raw, "/")
-	r, err := s.Tree.Resolve(p)
+	r, err := nodes.Resolve(s.Tree, p)
 	switch {
 	case err == nil && isDirectory(r):
 		return destination{directory: p, entity: r.Entity}, nil
@@ -342,23 +344,23 @@ func (d destination) existing(s *open.Session, name string) (r stardust.Record, 
 }
 
 // makeDirectories makes a directory and any missing parents, and returns its entity.
-func makeDirectories(s *open.Session, p string) (int64, error) {
-	r, _, err := s.Tree.MakeDirectories(p)
+func makeDirectories(s *open.Session, p string) error {
+	_, _, err := nodes.MakeDirectories(s.Tree, p)
 	if e, ok := errors.AsType[*stardust.Error](err); ok && e.Code == stardust.CodeOtherKind {
 		err = open.ErrNotDirectory // the original message is meant for a directory and a file that swap
 	}
-	return r.Entity, ui.About(absolutePath(p), err)
+	return ui.About(absolutePath(p), err)
 }
 
 // inRun calls fn with a session whose commits are one run.
-func inRun(ctx context.Context, s *open.Session, options *stardust.RunOptions, fn func(context.Context, *open.Session) error) error {
-	return s.DB.Run(ctx, options, func(ctx context.Context) error {
+func inRun(ctx context.Context, s *open.Session, options *core.RunOptions, fn func(context.Context, *open.Session) error) error {
+	return (*core.DB)(s.DB).Run(ctx, options, func(ctx context.Context) error {
 		return fn(ctx, &open.Session{DB: s.DB, Tree: s.Tree.WithContext(ctx), File: s.File})
 	})
 }
 
 // writeAsOneRun opens a database for writing, and calls fn so that all its commits count as one run.
-func writeAsOneRun(ctx context.Context, e *env, file string, create bool, run stardust.RunOptions, fn func(context.Context, *open.Session) error) error {
+func writeAsOneRun(ctx context.Context, e *env, file string, create bool, run core.RunOptions, fn func(context.Context, *open.Session) error) error {
 	run.Stepwise = true
 	return e.Write(ctx, file, create, func(s *open.Session) error { return inRun(ctx, s, &run, fn) })
 }

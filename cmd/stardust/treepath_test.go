@@ -48,7 +48,7 @@ func TestDirectoriesMayBeMadeByAnotherMeanwhile(t *testing.T) {
 		var all sync.WaitGroup
 		for j := range 4 {
 			all.Go(func() {
-				if _, err := makeDirectories(s, fmt.Sprintf("%d/photos/%d", i, j)); err != nil {
+				if err := makeDirectories(s, fmt.Sprintf("%d/photos/%d", i, j)); err != nil {
 					t.Error(err)
 				}
 			})

@@ -18,6 +18,7 @@ import (
 	"github.com/stardustdb/stardust/gateway/dbstore"
 	"github.com/stardustdb/stardust/gateway/s3"
 	"github.com/stardustdb/stardust/internal/gateway/api"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"
 )
@@ -82,7 +83,7 @@ func TestALiveServerDoesWhatItAcknowledgesOnAStaleReplica(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			ctx, bucket := t.Context(), memory.New(nil)
 			other := openLagging(t, bucket)
-			_, _, err := other.Tree().MakeDirectories("bkt/dir")
+			_, _, err := nodes.MakeDirectories(other.Tree(), "bkt/dir")
 			must(t, err)
 			objects := dbstore.New(other.DB, "bkt", nil)
 			put := func(path objectstore.Path, text string) string {
@@ -115,7 +116,7 @@ func TestALiveServerDoesWhatItAcknowledgesOnAStaleReplica(t *testing.T) {
 				handler.ServeHTTP(w, r)
 			}
 			must(t, other.Sync(ctx))
-			got, err := other.Tree().Resolve(c.path)
+			got, err := nodes.Resolve(other.Tree(), c.path)
 			if errors.Is(err, stardust.StatusNotFound) {
 				got.Size = -1
 			}

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/peertest"
 )
@@ -103,7 +104,7 @@ func checkDatabase(t *testing.T, file string) {
 	if report, err := db.Check(t.Context(), nil); err != nil || report.Damaged > 0 {
 		t.Errorf("check: %+v, %v", report, err)
 	}
-	if record, err := db.Tree().Resolve("data/slate/manifest"); err != nil || record.Kind != stardust.KindDirectory {
+	if record, err := nodes.Resolve(db.Tree(), "data/slate/manifest"); err != nil || record.Kind != stardust.KindDirectory {
 		t.Errorf("the manifests are not there: %+v, %v", record, err)
 	}
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/store/prefix"
 	"github.com/stardustdb/stardust/internal/store/retry"
 	"github.com/stardustdb/stardust/internal/testing/azuretest"
@@ -225,7 +226,7 @@ func runLiveDatabase(t *testing.T, store objectstore.Store) {
 	if !bytes.Equal(content, large) {
 		t.Error("the large file has other content")
 	}
-	_, err = clone.Tree().Resolve("secret")
+	_, err = nodes.Resolve(clone.Tree(), "secret")
 	if !errors.Is(err, stardust.StatusNotFound) {
 		t.Errorf("the erased file: %v", err)
 	}

@@ -127,7 +127,7 @@ func (w *way) checkResult(t *testing.T, db *stardust.DB, labeled int64) {
 		at, content, found, diff = "/docs/b.txt", "draft\n", "[a.txt b.txt]", "[created /docs/b.txt []]"
 	}
 	var want, got attributes.Set
-	kit.Must(t, json.Unmarshal([]byte(labels), &want), must(db.Tree().PathAttributes(at)).Decode(&got))
+	kit.Must(t, json.Unmarshal([]byte(labels), &want), must(db.Tree().Attributes(at)).Decode(&got))
 	if w.replacesTags {
 		want[attributes.NameTags], diff = nil, "[changed /docs/a.txt [stardust/tags]]"
 	}
@@ -146,13 +146,13 @@ func (w *way) checkUndo(t *testing.T, db *stardust.DB, labeled int64) {
 	equal(t, "what an undo of the labels changes", fmt.Sprint(len(unlabeled.Changes), unlabeled.Changes[0].Path()), "1/docs/a.txt")
 	var entries []int64
 	for entry, err := range history.Runs(ctx, db, must(history.ResolveUndo(ctx, db, history.Latest, ""))+1, nil) {
-		if must(entry, err).Transaction.ID > labeled && entry.Changes.Total > 0 {
-			entries = append(entries, entry.Transaction.ID)
+		if must(entry, err).Commit.ID > labeled && entry.Changes.Total > 0 {
+			entries = append(entries, entry.Commit.ID)
 		}
 	}
 	equal(t, "the entries of the log", len(entries), max(w.entries, 1))
 	for _, revision := range entries {
-		kit.Must(t, history.Undo(ctx, db, revision, &history.UndoOptions{Run: true}))
+		kit.Must(t, kit.ErrorOf(history.TakeBack(ctx, db, revision, &history.UndoOptions{Run: true})))
 	}
 	equal(t, "the diff after the undo", diffSince(db, labeled), "[]")
 	equal(t, "the query after the undo", filesOfAda(db), "[a.txt]")

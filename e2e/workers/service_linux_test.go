@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
@@ -141,7 +142,7 @@ func (s *service) awaitExpiry() {
 	db, tree, err := stardust.OpenTree(s.file, &stardust.Options{ReadOnly: true})
 	must(s.T, err)
 	defer db.Close()
-	written, err := tree.Resolve("/0/0")
+	written, err := nodes.Resolve(tree, "/0/0")
 	must(s.T, err)
 	s.await("expiry", func() bool {
 		_, err := db.AsOf(written.Revision)

@@ -55,7 +55,7 @@ func run(path string, out io.Writer) (err error) {
 	if err := show(out, "now", tree, second.Entity); err != nil {
 		return err
 	}
-	for entry, err := range tree.Walk(0) {
+	for entry, err := range tree.Walk("/") {
 		if err != nil {
 			return err
 		}

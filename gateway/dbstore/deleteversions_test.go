@@ -22,6 +22,8 @@ import (
 	"github.com/stardustdb/stardust/gateway/dbstore"
 	"github.com/stardustdb/stardust/gateway/s3"
 	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/internal/db/core"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -144,7 +146,7 @@ func contentAt(t *testing.T, db *stardust.DB, revision int64, path string) strin
 
 func countMarks(t *testing.T, db *stardust.DB) (marks int) {
 	t.Helper()
-	for transaction, err := range db.Transactions(0) {
+	for transaction, err := range db.Tree().Commits(0) {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -160,8 +162,8 @@ func countMarks(t *testing.T, db *stardust.DB) (marks int) {
 // move moves a node that is at a path into a directory, under a name.
 func move(t *testing.T, db *stardust.DB, from, directory, name string) {
 	t.Helper()
-	node, err := db.Tree().Resolve(from)
-	parent, missing := db.Tree().Resolve(directory)
+	node, err := nodes.Resolve(db.Tree(), from)
+	parent, missing := nodes.Resolve(db.Tree(), directory)
 	if err := errors.Join(err, missing); err != nil {
 		t.Fatal(err)
 	}
@@ -242,10 +244,10 @@ func TestABucketsSettingsStayBehind(t *testing.T) {
 func TestAVersionsAgeCountsFromItsArrival(t *testing.T) {
 	db := openDB(t)
 	makeBucket(t, db, "data")
-	old := &stardust.RunOptions{Time: time.Now().AddDate(0, 0, -100)}
-	err := db.Run(t.Context(), old, func(ctx context.Context) error {
+	old := &core.RunOptions{Time: time.Now().AddDate(0, 0, -100)}
+	err := (*core.DB)(db).Run(t.Context(), old, func(ctx context.Context) error {
 		files := fstest.MapFS{"data/project/report": {}, "data/trash/old": {}}
-		_, err := db.Tree().Import(ctx, files, 0, nil)
+		_, err := db.Tree().Import(ctx, files, "/", nil)
 		return err
 	})
 	if err != nil {
@@ -266,8 +268,8 @@ func TestAVersionsAgeCountsFromItsArrival(t *testing.T) {
 	if err := errors.Join(err, handler.Expire(t.Context())); err != nil {
 		t.Fatal(err)
 	}
-	_, moved := db.Tree().Resolve("data/trash/project/report")
-	_, stayed := db.Tree().Resolve("data/trash/old")
+	_, moved := nodes.Resolve(db.Tree(), "data/trash/project/report")
+	_, stayed := nodes.Resolve(db.Tree(), "data/trash/old")
 	if moved != nil || stayed == nil {
 		t.Errorf("what was moved there today: %v; what lay there for 100 days: %v", moved, stayed)
 	}

@@ -73,7 +73,7 @@ func TestContentFromAnotherProgramHasNoOldMD5OrMetadata(t *testing.T) {
 	for key, write := range map[string]func() (any, error){
 		"put": func() (any, error) { return tree.Put("data/put", strings.NewReader("new"), nil) },
 		"import": func() (any, error) {
-			return tree.Import(t.Context(), fstest.MapFS{"data/import": {Data: []byte("new")}}, 0, nil)
+			return tree.Import(t.Context(), fstest.MapFS{"data/import": {Data: []byte("new")}}, "/", nil)
 		},
 	} {
 		old, stored := c.PutObject(t.Context(), &awss3.PutObjectInput{

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/gateway/dbstore"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 // Whatever is put and deleted, a bucket lists just the keys that are left.
@@ -72,7 +73,7 @@ func TestDeletingAllKeysAtOnceEmptiesTheBucket(t *testing.T) {
 func TestDirectoriesOfOtherProgramsStayUnlistedOnceEmptied(t *testing.T) {
 	q := newRequests(t)
 	for _, path := range []string{"data/a", "data/a/b", "data/a/empty"} {
-		if _, _, err := q.db.Tree().MakeDirectories(path); err != nil {
+		if _, _, err := nodes.MakeDirectories(q.db.Tree(), path); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -85,7 +86,7 @@ func TestDirectoriesOfOtherProgramsStayUnlistedOnceEmptied(t *testing.T) {
 	if list, err := dbstore.New(q.db, "data", nil).ListWithDelimiter(t.Context(), nil); err != nil || len(list.CommonPrefixes) > 0 {
 		t.Errorf("%+v, %v", list, err)
 	}
-	if _, err := q.db.Tree().Resolve("data/a/b"); err != nil {
+	if _, err := nodes.Resolve(q.db.Tree(), "data/a/b"); err != nil {
 		t.Error(err)
 	}
 	q.want(204, "DELETE", "", "")

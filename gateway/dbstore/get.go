@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -99,7 +100,7 @@ func (b *payloadBody) WriteN(w io.Writer, n int64) (int64, error) {
 	_, start, size := b.Outer()
 	at, _ := b.Seek(0, io.SeekCurrent) // these seeks of sections cannot fail
 	_, _ = b.payload.Seek(start+at, io.SeekStart)
-	n, err := b.payload.WriteN(w, min(n, size-at))
+	n, err := (*core.Stream)(b.payload).WriteN(w, min(n, size-at))
 	_, _ = b.Seek(n, io.SeekCurrent)
 	return n, err
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/dbstore"
 	"github.com/stardustdb/stardust/gateway/s3"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 )
@@ -94,11 +95,11 @@ func TestObjectsAreFilesAndFilesAreObjects(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	record, err := db.Tree().Resolve("data/dir/a.txt")
+	record, err := nodes.Resolve(db.Tree(), "data/dir/a.txt")
 	if err != nil || record.Size != 7 {
 		t.Fatalf("%+v, %v", record, err)
 	}
-	d, err := db.Attributes(record.Entity)
+	d, err := nodes.LatestAttributes(db, record.Entity)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -139,7 +140,7 @@ func TestObjectsAreFilesAndFilesAreObjects(t *testing.T) {
 	if err != nil || *head.ContentType != "text/plain" || head.Metadata["who"] != "me" {
 		t.Errorf("%+v, %v", head, err)
 	}
-	if copied, err := db.Tree().Resolve("data/copy"); err != nil || copied.Digest != record.Digest {
+	if copied, err := nodes.Resolve(db.Tree(), "data/copy"); err != nil || copied.Digest != record.Digest {
 		t.Errorf("%+v, %v", copied, err)
 	}
 }
@@ -414,7 +415,7 @@ func TestKeysDoWhatAuthorizeAllows(t *testing.T) {
 // Such a directory may be a user's whole tree.
 func TestADeleteLeavesDirectoriesThatSomebodyMade(t *testing.T) {
 	db := openDB(t)
-	bucket, _, err := db.Tree().MakeDirectories("data")
+	bucket, _, err := nodes.MakeDirectories(db.Tree(), "data")
 	if err == nil {
 		_, err = db.Tree().Create(stardust.NewNode{Parent: bucket.Entity, Name: "home"}, stardust.NewNode{Parent: bucket.Entity, Name: "work"})
 	}
@@ -425,7 +426,7 @@ func TestADeleteLeavesDirectoriesThatSomebodyMade(t *testing.T) {
 	put(t, c, "home/on/the/way", "x")
 	deleteKey(t, c, "home/on/the/way", false)
 	for path, stays := range map[string]bool{"data/home": true, "data/home/on": false} {
-		if _, err := db.Tree().Resolve(path); (err == nil) != stays {
+		if _, err := nodes.Resolve(db.Tree(), path); (err == nil) != stays {
 			t.Errorf("%s: %v", path, err)
 		}
 	}
@@ -448,14 +449,14 @@ func TestContentFromAnotherProgramHasNoOldEncodingOrChecksum(t *testing.T) {
 		"update": func(entity int64) (any, error) { return tree.Update(entity, plain.Digest, 0) },
 		"patch":  func(entity int64) (any, error) { return db.Patch(entity, patch, 0) },
 		"import": func(int64) (any, error) {
-			return tree.Import(t.Context(), fstest.MapFS{"data/import": {Data: []byte("plain")}}, 0, nil)
+			return tree.Import(t.Context(), fstest.MapFS{"data/import": {Data: []byte("plain")}}, "/", nil)
 		},
 	} {
 		_, put := c.PutObject(t.Context(), &awss3.PutObjectInput{
 			Bucket: new("data"), Key: &key, Body: strings.NewReader("packed"),
 			ContentEncoding: new("gzip"), ContentType: new("text/css"), ChecksumAlgorithm: "CRC32",
 		})
-		record, resolved := tree.Resolve("data/" + key)
+		record, resolved := nodes.Resolve(tree, "data/"+key)
 		_, written := write(record.Entity)
 		head, err := c.HeadObject(t.Context(), &awss3.HeadObjectInput{Bucket: new("data"), Key: &key, ChecksumMode: "ENABLED"})
 		if err := errors.Join(put, resolved, written, err); err != nil {
@@ -476,11 +477,11 @@ func TestACopyIsNoMoreReadableThanItsOriginal(t *testing.T) {
 	if _, err := serve(t, db, s3.Options{}).CopyObject(t.Context(), &awss3.CopyObjectInput{Bucket: new("data"), Key: new("copy"), CopySource: new("data/key")}); err != nil {
 		t.Fatal(err)
 	}
-	copied, err := db.Tree().Resolve("data/copy")
+	copied, err := nodes.Resolve(db.Tree(), "data/copy")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if kept, err := db.Tree().FileAttributes(copied.Entity); err != nil || kept.Mode != private.Mode {
+	if kept, err := nodes.FileAttributes(db.Tree(), copied.Entity); err != nil || kept.Mode != private.Mode {
 		t.Errorf("%+v, %v", kept, err)
 	}
 }
@@ -491,7 +492,7 @@ func TestAKeyThatIsRevokedDuringItsUploadWritesNothing(t *testing.T) {
 	var revoked atomic.Bool
 	c := serve(t, db, s3.Options{Authorize: func(context.Context, s3.Access) bool { return !revoked.Swap(true) }})
 	_, err := c.PutObject(t.Context(), &awss3.PutObjectInput{Bucket: new("data"), Key: new("key"), Body: strings.NewReader("late")})
-	if _, missing := db.Tree().Resolve("data/key"); codeOf(err) != "AccessDenied" || missing == nil {
+	if _, missing := nodes.Resolve(db.Tree(), "data/key"); codeOf(err) != "AccessDenied" || missing == nil {
 		t.Errorf("%v, %v", err, missing)
 	}
 }
@@ -526,7 +527,7 @@ func TestACopyOfAWholeObjectHasAProgramsAttributes(t *testing.T) {
 		kit.Must(t, err)
 	}
 	for key, want := range map[string]bool{"copied-empty": true, "copied-folder": true, "whole": true, "piece": false} {
-		all, err := db.Tree().PathAttributes("docs/" + key)
+		all, err := db.Tree().Attributes("docs/" + key)
 		if err != nil || strings.Contains(all.String(), label) != want {
 			t.Errorf("%s: %v, %v", key, all, err)
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/dbstore"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -73,7 +74,7 @@ func (k *oneKey) step(random *rand.Rand, store *dbstore.Store) error {
 		_, err := k.db.Forget(k.Context(), &stardust.ForgetOptions{KeepLast: 10})
 		return err
 	case n == 10:
-		directory, err := tree.Resolve([]string{"data", "data/d"}[random.IntN(2)])
+		directory, err := nodes.Resolve(tree, []string{"data", "data/d"}[random.IntN(2)])
 		if err != nil {
 			return err
 		}

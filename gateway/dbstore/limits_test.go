@@ -13,6 +13,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/s3"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
@@ -89,7 +90,7 @@ func TestACopyBetweenBucketsReadsNoContent(t *testing.T) {
 	if _, err := serve(t, db, s3.Options{}).CopyObject(t.Context(), &awss3.CopyObjectInput{Bucket: new("other"), Key: new("key"), CopySource: new("data/key")}); err != nil {
 		t.Fatal(err)
 	}
-	if copied, err := db.Tree().Resolve("other/key"); err != nil || copied.Digest != file.Digest {
+	if copied, err := nodes.Resolve(db.Tree(), "other/key"); err != nil || copied.Digest != file.Digest {
 		t.Errorf("%+v, %v", copied, err)
 	}
 }

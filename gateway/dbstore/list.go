@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -87,7 +88,7 @@ func (l *lister) run() error {
 	if checkPath(objectstore.Path(base)) != nil {
 		return nil // no object is there
 	}
-	record, err := l.tree.Resolve(l.store.treePath(objectstore.Path(base)))
+	record, err := nodes.Resolve(l.tree, l.store.treePath(objectstore.Path(base)))
 	switch {
 	case errors.Is(err, stardust.StatusNotFound), errors.Is(err, stardust.StatusInvalidArgument), err == nil && record.Kind != stardust.KindDirectory:
 		return nil
@@ -131,7 +132,7 @@ func (l *lister) walk(entity int64, base string) error {
 			return err
 		}
 	}
-	for record, err := range l.tree.ChildrenAfter(entity, from.name) {
+	for record, err := range nodes.ChildrenAfter(l.tree, entity, from.name) {
 		if err != nil {
 			return err
 		}

@@ -38,7 +38,7 @@ func TestAPageCostsTheSameInALargerBucket(t *testing.T) {
 			files[fmt.Sprintf("%d/dir/%04d", n, i)] = &fstest.MapFile{}
 		}
 	}
-	if _, err := db.Tree().Import(t.Context(), files, 0, nil); err != nil {
+	if _, err := db.Tree().Import(t.Context(), files, "/", nil); err != nil {
 		t.Fatal(err)
 	}
 	handler := anonymous(t, db)
@@ -73,7 +73,7 @@ func TestACommonPrefixCostsTheSameHoweverManyKeysItHas(t *testing.T) {
 		for i := range keys {
 			files[fmt.Sprintf("%s/dir/%04d", bucket, i)] = &fstest.MapFile{}
 		}
-		if _, err := db.Tree().Import(t.Context(), files, 0, nil); err != nil {
+		if _, err := db.Tree().Import(t.Context(), files, "/", nil); err != nil {
 			t.Fatal(err)
 		}
 		return testing.AllocsPerRun(2, func() {

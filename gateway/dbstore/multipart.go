@@ -15,6 +15,8 @@ import (
 
 	"github.com/stardustdb/stardust"
 	fileattributes "github.com/stardustdb/stardust/internal/base/attributes"
+	"github.com/stardustdb/stardust/internal/db/core"
+	"github.com/stardustdb/stardust/internal/db/engine"
 	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -35,7 +37,7 @@ type upload struct {
 	initiated time.Time
 	options   objectstore.MultipartOptions
 	parts     map[int]part
-	scratch   stardust.Scratch // holds the payloads of the parts
+	scratch   *engine.Scratch // holds the payloads of the parts
 	// original is the file that the first part was copied from, if any, and copied has its attributes.
 	original stardust.Record
 	copied   fileattributes.Set
@@ -66,7 +68,7 @@ func (s *Store) CreateMultipart(ctx context.Context, path objectstore.Path, opti
 	if _, err := s.tree(ctx); err != nil {
 		return "", s.wrapError(op, path, err)
 	}
-	u := &upload{id: rand.Text(), path: path, initiated: s.now().UTC(), options: *options, parts: make(map[int]part), scratch: s.db.NewScratch()}
+	u := &upload{id: rand.Text(), path: path, initiated: s.now().UTC(), options: *options, parts: make(map[int]part), scratch: (*core.DB)(s.db).Engine().NewScratch()}
 	u.options.Attributes, u.options.Tags = options.Attributes.Clone(), maps.Clone(options.Tags)
 	s.uploads.mu.Lock()
 	defer s.uploads.mu.Unlock()

@@ -5,6 +5,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/dbstore"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -18,7 +19,7 @@ func TestPartsExpireOnceTheirUploadHasEnded(t *testing.T) {
 	}
 	leaves := func(payloads int64) {
 		t.Helper()
-		must(db.Expire(ctx, nil))
+		must((*core.DB)(db).Expire(ctx, nil))
 		if info, err := db.Info(); err != nil || info.Payloads != payloads {
 			t.Fatalf("%d payloads are left, not %d; %v", info.Payloads, payloads, err)
 		}

@@ -15,6 +15,8 @@ import (
 	"github.com/stardustdb/stardust"
 	fileattributes "github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/internal/base/status"
+	"github.com/stardustdb/stardust/internal/db/core"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -103,7 +105,7 @@ func (s *Store) upload(ctx context.Context, to *writeTarget, body io.Reader) (re
 	if _, err := upload.ReadFrom(io.TeeReader(body, sum)); err != nil {
 		return record, err
 	}
-	digest, err := upload.Digest()
+	digest, err := (*core.Stream)(upload).Digest()
 	if err == nil {
 		err = to.setETag(storedETag{ETag: hex.EncodeToString(sum.Sum(nil)), SHA256: digest.String()})
 	}
@@ -235,7 +237,7 @@ type copySource struct {
 
 // attributesBeyondS3 returns the attributes of programs and of WebDAV, which no S3 request can name.
 func (from copySource) attributesBeyondS3() (all fileattributes.Set, _ error) {
-	d, err := from.tree.Attributes(from.record.Entity)
+	d, err := nodes.Attributes(from.tree, from.record.Entity)
 	if err == nil {
 		err = d.Decode(&all)
 	}
@@ -255,7 +257,7 @@ func (from copySource) put(to *writeTarget) (stardust.Record, error) {
 	if err != nil {
 		return stardust.Record{}, err
 	}
-	file, err := from.tree.FileAttributes(from.record.Entity)
+	file, err := nodes.FileAttributes(from.tree, from.record.Entity)
 	if err != nil {
 		return stardust.Record{}, err
 	}

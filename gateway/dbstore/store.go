@@ -10,9 +10,11 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/gateway/committed"
 	"github.com/stardustdb/stardust/internal/gateway/public"
 	"github.com/stardustdb/stardust/internal/gateway/s3store"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -73,7 +75,7 @@ func newStore(db *stardust.DB, directory string, with *sharedState, now func() t
 func (s *Store) String() string { return "database directory " + "/" + s.dir }
 
 // Encrypted implements s3.EncryptedStore.
-func (s *Store) Encrypted() bool { return s.db.Encrypted() }
+func (s *Store) Encrypted() bool { return (*core.DB)(s.db).Encrypted() }
 
 func (s *Store) wrapError(op string, path objectstore.Path, err error) error {
 	if err == nil {
@@ -151,7 +153,7 @@ func (s *Store) view(ctx context.Context) (stardust.Tree, error) {
 
 // root returns the entity of the directory that the store serves.
 func (s *Store) root(tree stardust.Tree) (int64, error) {
-	record, err := tree.Resolve(s.dir)
+	record, err := nodes.Resolve(tree, s.dir)
 	switch {
 	case errors.Is(err, stardust.StatusNotFound), err == nil && record.Kind != stardust.KindDirectory:
 		return 0, fmt.Errorf("%w: there is no directory %q in the database", objectstore.ErrNoBucket, s.dir)
@@ -193,7 +195,7 @@ func (s *Store) kindConflictError(tree stardust.Tree, path objectstore.Path) err
 		if !isLast && path[end] != '/' {
 			continue
 		}
-		record, err := tree.Resolve(s.treePath(path[:end]))
+		record, err := nodes.Resolve(tree, s.treePath(path[:end]))
 		isDirectory := record.Kind == stardust.KindDirectory
 		switch {
 		case err != nil:
@@ -222,7 +224,7 @@ func (s *Store) treePath(path objectstore.Path) string {
 // find returns the record of an object: a file or, for a path that ends in "/", a
 // directory that is an object. It returns ErrNotFound when there is none.
 func (s *Store) find(tree stardust.Tree, path objectstore.Path) (stardust.Record, error) {
-	record, err := tree.Resolve(s.treePath(path))
+	record, err := nodes.Resolve(tree, s.treePath(path))
 	switch {
 	case errors.Is(err, stardust.StatusNotFound), errors.Is(err, stardust.StatusInvalidArgument):
 		return record, objectstore.ErrNotFound // a file may be in the way
@@ -287,7 +289,7 @@ func (b bucketSetting) save(ctx context.Context, name string, document []byte) e
 	}
 	patch, err := stardust.Parse(text, stardust.JSON)
 	if err == nil {
-		_, err = b.db.PatchContext(ctx, directory, patch, 0)
+		_, err = nodes.Patch(b.db.Tree().WithContext(ctx), directory, patch, 0)
 	}
 	return s.wrapError(opSetting, "", err)
 }

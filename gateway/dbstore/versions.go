@@ -13,7 +13,7 @@ import (
 	"github.com/stardustdb/stardust/internal/gateway/grant"
 	"github.com/stardustdb/stardust/internal/gateway/s3store"
 	"github.com/stardustdb/stardust/internal/history/reads"
-	"github.com/stardustdb/stardust/internal/inside"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/store/storeop"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -65,17 +65,17 @@ func (l *versionLister) run(ctx context.Context) (err error) {
 // walk yields the versions of all files that have been beneath a path whose key is base.
 // Directories are held back as in [lister.walk]; each held one's name begins with that of the one
 // before.
-func (l *versionLister) walk(in stardust.PathHistory, base string) error {
+func (l *versionLister) walk(in nodes.PathHistory, base string) error {
 	if err := l.yieldFolder(base); err != nil {
 		return err
 	}
-	var held []stardust.PathHistory
-	hold := func(h stardust.PathHistory) error {
+	var held []nodes.PathHistory
+	hold := func(h nodes.PathHistory) error {
 		if !l.wantsBelow(base + h.Name + "/") {
 			return nil
 		}
-		whole, err := inside.Of(h).Newest(0)
-		if slices.ContainsFunc(whole.Versions(), func(v stardust.PathVersion) bool { return v.Record.Kind == stardust.KindDirectory }) {
+		whole, err := h.Newest(0)
+		if slices.ContainsFunc(whole.Versions(), func(v nodes.PathVersion) bool { return v.Record.Kind == stardust.KindDirectory }) {
 			held = append(held, h)
 		}
 		return err
@@ -135,7 +135,7 @@ func (l *versionLister) yieldFolder(key string) error {
 }
 
 // yieldFileVersions yields the versions of the files that have had a key.
-func (l *versionLister) yieldFileVersions(key string, h stardust.PathHistory) error {
+func (l *versionLister) yieldFileVersions(key string, h nodes.PathHistory) error {
 	if !l.wantsObject(key) {
 		return nil
 	}
@@ -201,12 +201,12 @@ func (m *markerFinder) next(s revisionSpan) (marker int64) {
 }
 
 // deletedVersionMark returns the mark that says that a record was deleted as a version of a key.
-func (s *Store) deletedVersionMark(key objectstore.Path, r stardust.Record) stardust.VersionMark {
-	return stardust.VersionMark{Entity: r.Entity, Revision: r.Revision, Key: s.treePath(key)}
+func (s *Store) deletedVersionMark(key objectstore.Path, r stardust.Record) versionMark {
+	return versionMark{Entity: r.Entity, Revision: r.Revision, Key: s.treePath(key)}
 }
 
 // versionsOf yields the records and delete markers that a key shows, the latest first.
-func (s *Store) versionsOf(now stardust.Tree, key objectstore.Path, h stardust.PathHistory) iter.Seq2[pathVersion, error] {
+func (s *Store) versionsOf(now stardust.Tree, key objectstore.Path, h nodes.PathHistory) iter.Seq2[pathVersion, error] {
 	return func(yield func(pathVersion, error) bool) {
 		seen := make(map[string]bool)
 		var markers markerFinder
@@ -242,7 +242,7 @@ func (s *Store) versionsOf(now stardust.Tree, key objectstore.Path, h stardust.P
 }
 
 // describeVersion returns a record as a version of a key, and whether a client has deleted it.
-func (s *Store) describeVersion(now stardust.Tree, key objectstore.Path, at stardust.PathVersion) (v pathVersion, deleted bool, err error) {
+func (s *Store) describeVersion(now stardust.Tree, key objectstore.Path, at nodes.PathVersion) (v pathVersion, deleted bool, err error) {
 	then, err := s.db.KeptFrom(at.Since)
 	if err != nil {
 		return v, false, err
@@ -257,7 +257,7 @@ func (s *Store) describeVersion(now stardust.Tree, key objectstore.Path, at star
 
 // isDeleted reports whether a client has deleted a record after it came to a key.
 func (s *Store) isDeleted(now stardust.Tree, key objectstore.Path, r stardust.Record, since int64) (bool, error) {
-	marked, err := now.MarkedAt(s.deletedVersionMark(key, r))
+	marked, err := markedAt(now, s.deletedVersionMark(key, r))
 	return marked > since, err // a move of its directory may have brought the record back since the mark
 }
 
@@ -269,7 +269,7 @@ func (s *Store) deleteMarkerAt(now stardust.Tree, key objectstore.Path, revision
 }
 
 // listVersions returns each version and delete marker of a key once, the latest first. isEnough may be nil.
-func (s *Store) listVersions(now stardust.Tree, key objectstore.Path, h stardust.PathHistory, isEnough s3store.EnoughVersions) (list []objectstore.ObjectVersion, _ error) {
+func (s *Store) listVersions(now stardust.Tree, key objectstore.Path, h nodes.PathHistory, isEnough s3store.EnoughVersions) (list []objectstore.ObjectVersion, _ error) {
 	var shown []pathVersion // parallel to list
 	index := make(map[string]int)
 	for v, err := range s.versionsOf(now, key, h) {
@@ -312,25 +312,25 @@ func (s *Store) requestRoot(ctx context.Context) string {
 
 // history returns the history of a key, within the directory that the request is confined to now. It
 // may have only the newest versions; see [reads.Backward].
-func (s *Store) history(ctx context.Context, tree stardust.Tree, key objectstore.Path) (stardust.PathHistory, error) {
+func (s *Store) history(ctx context.Context, tree stardust.Tree, key objectstore.Path) (nodes.PathHistory, error) {
 	top := &grant.Grant{Root: s.requestRoot(ctx)}
 	beneath, isWithin := top.Relative(s.treePath(key))
 	if !isWithin {
-		return stardust.PathHistory{}, objectstore.ErrPermissionDenied
+		return nodes.PathHistory{}, objectstore.ErrPermissionDenied
 	}
-	directory, err := tree.Resolve(top.Root)
+	directory, err := nodes.Resolve(tree, top.Root)
 	if err != nil {
-		return stardust.PathHistory{}, err
+		return nodes.PathHistory{}, err
 	}
 	if !grant.From(ctx).Bounded() {
 		return reads.NewestAt(tree, directory.Entity, beneath, reads.FirstVersions)
 	}
 	// What the directory held under another path was never in the grant's root.
-	past, err := tree.PathHistory(0, top.Root)
+	past, err := nodes.HistoryOfPath(tree, 0, top.Root)
 	if err != nil {
 		return past, err
 	}
-	return inside.Of(past.Of(directory.Entity)).NewestBeneath(reads.FirstVersions).Resolve(beneath)
+	return past.Of(directory.Entity).NewestBeneath(reads.FirstVersions).Resolve(beneath)
 }
 
 // version returns the version of an object that has an id, and a tree that has it.
@@ -340,7 +340,7 @@ func (s *Store) version(ctx context.Context, now stardust.Tree, path objectstore
 	if err == nil {
 		then := snapshot.Tree().WithContext(ctx)
 		if record, err := s.find(then, path); err == nil && hasVersion(then, record, id) && s.sameRoot(ctx, then, now) {
-			if marked, err := now.MarkedAt(s.deletedVersionMark(path, record)); marked == 0 {
+			if marked, err := markedAt(now, s.deletedVersionMark(path, record)); marked == 0 {
 				return then, record, err
 			}
 		}
@@ -370,7 +370,7 @@ func (s *Store) version(ctx context.Context, now stardust.Tree, path objectstore
 // sameRoot reports whether the directory that a request is confined to is the same node in both
 // trees. An earlier directory of that name may have been somebody else's.
 func (s *Store) sameRoot(ctx context.Context, then, now stardust.Tree) bool {
-	was, err1 := then.Resolve(s.requestRoot(ctx))
-	is, err2 := now.Resolve(s.requestRoot(ctx))
+	was, err1 := nodes.Resolve(then, s.requestRoot(ctx))
+	is, err2 := nodes.Resolve(now, s.requestRoot(ctx))
 	return err1 == nil && err2 == nil && was.Entity == is.Entity
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/stardustdb/stardust/gateway/s3"
 	"github.com/stardustdb/stardust/internal/gateway/grant"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -121,7 +122,7 @@ func TestVersionsAreReadAfterAnotherProgramRenamedTheirDirectory(t *testing.T) {
 	makeBucket(t, db, "data")
 	c := serve(t, db, s3.Options{})
 	first := *put(t, c, "old/key", "one").VersionId
-	directory, err := db.Tree().Resolve("data/old")
+	directory, err := nodes.Resolve(db.Tree(), "data/old")
 	if err == nil {
 		directory, err = db.Tree().Move(directory.Entity, directory.Parent, "new", 0, false)
 	}
@@ -146,11 +147,11 @@ func TestVersionsAreReadAfterAnotherProgramRenamedTheirDirectory(t *testing.T) {
 func TestFilesOfOneCommitThatGetOneKeyAreTwoVersions(t *testing.T) {
 	db := openDB(t)
 	tree, c := db.Tree(), serve(t, db, s3.Options{})
-	if _, err := tree.Import(t.Context(), fstest.MapFS{"data/blue/f": {Data: []byte("blue")}, "data/green/f": {Data: []byte("green")}}, 0, nil); err != nil {
+	if _, err := tree.Import(t.Context(), fstest.MapFS{"data/blue/f": {Data: []byte("blue")}, "data/green/f": {Data: []byte("green")}}, "/", nil); err != nil {
 		t.Fatal(err)
 	}
 	for _, move := range [][2]string{{"blue", "old"}, {"green", "blue"}} {
-		directory, err := tree.Resolve("data/" + move[0])
+		directory, err := nodes.Resolve(tree, "data/"+move[0])
 		if err == nil {
 			_, err = tree.Move(directory.Entity, directory.Parent, move[1], 0, false)
 		}
@@ -195,7 +196,7 @@ func TestANewBucketHasNoVersionsOfAnEarlierOneOfItsName(t *testing.T) {
 	makeBucket(t, db, "data")
 	c := serve(t, db, s3.Options{})
 	version := put(t, c, "key", "of the first owner").VersionId
-	bucket, err := db.Tree().Resolve("data")
+	bucket, err := nodes.Resolve(db.Tree(), "data")
 	if err == nil {
 		_, err = db.Tree().Move(bucket.Entity, 0, "retired", 0, false)
 	}
@@ -212,7 +213,7 @@ func TestAKeysRootHasNoVersionsOfAnEarlierDirectoryOfItsName(t *testing.T) {
 	db := openDB(t)
 	makeBucket(t, db, "data")
 	old := put(t, serve(t, db, s3.Options{}), "home/file", "of the predecessor")
-	home, err := db.Tree().Resolve("data/home")
+	home, err := nodes.Resolve(db.Tree(), "data/home")
 	if err = errors.Join(err, db.Tree().RemoveAll(home.Entity)); err != nil {
 		t.Fatal(err)
 	}

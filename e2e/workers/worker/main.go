@@ -21,6 +21,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/core"
 )
 
 const callers = 6
@@ -40,7 +41,7 @@ func run(file, name string) error {
 		return err
 	}
 	work, ctx := errgroup.WithContext(stopped)
-	work.Go(func() error { return db.Maintain(ctx, nil) })
+	work.Go(func() error { return (*core.DB)(db).Maintain(ctx, nil) })
 	for caller := range callers {
 		work.Go(func() error { return count(ctx, tree, fmt.Sprintf("/%s/%d", name, caller)) })
 	}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/stardustdb/stardust/internal/base/clock"
 	"github.com/stardustdb/stardust/internal/base/status"
-	"github.com/stardustdb/stardust/internal/db/replica"
+	"github.com/stardustdb/stardust/internal/db/commit"
 	"github.com/stardustdb/stardust/internal/storage/container"
 )
 
@@ -28,7 +28,7 @@ const (
 const fencePollInterval, fenceAckTimeout = 10 * time.Millisecond, 2 * time.Second
 
 // FenceCommits makes the commits of all processes fail until this engine is closed.
-func (e *Engine) FenceCommits() *replica.Fence {
+func (e *Engine) FenceCommits() *commit.Fence {
 	e.Container.Pin(container.PinFence, pinCommitsFenced)
 	isRefusing := func() bool {
 		hit := e.hasFencePin(pinCommitRefused)
@@ -43,7 +43,7 @@ func (e *Engine) FenceCommits() *replica.Fence {
 		}
 		return ctx.Err()
 	}
-	return &replica.Fence{IsRefusing: isRefusing, AwaitCommits: awaitCommits}
+	return &commit.Fence{IsRefusing: isRefusing, AwaitCommits: awaitCommits}
 }
 
 // enterFence implements commit.Queue.EnterFence.

@@ -11,7 +11,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/inside"
+	"github.com/stardustdb/stardust/internal/db/core"
 )
 
 const (
@@ -37,7 +37,7 @@ func (h *Handler) serveArchive(w http.ResponseWriter, r *http.Request, directory
 	}
 	members, err := archiveMembers(tree, directory, only)
 	if err == nil {
-		err = inside.Of(tree).Download(r.Context(), sent, members, format != "tar")
+		err = core.Tree(tree).Download(r.Context(), sent, members, format != "tar")
 	}
 	if err != nil && sent.err == nil {
 		h.abortResponse(w, r, sent.n == 0, err)
@@ -62,18 +62,18 @@ func (s *countingWriter) Write(p []byte) (int, error) {
 
 // archiveMembers returns a directory, or only some paths there. They are all looked up before the answer begins,
 // since an error can then only break it off.
-func archiveMembers(tree stardust.Tree, directory stardust.Record, only []string) ([]stardust.Record, error) {
+func archiveMembers(tree stardust.Tree, directory stardust.Record, only []string) ([]core.ArchiveMember, error) {
 	if len(only) == 0 {
-		return []stardust.Record{{Entity: directory.Entity}}, nil
+		return []core.ArchiveMember{{Entity: directory.Entity}}, nil
 	}
-	members, seen := make([]stardust.Record, 0, len(only)), make(map[int64]bool)
+	members, seen := make([]core.ArchiveMember, 0, len(only)), make(map[int64]bool)
 	for _, name := range only {
 		node, err := lookUp(tree, directory, name)
 		if err != nil {
 			return nil, err
 		}
 		if !seen[node.Entity] {
-			members, seen[node.Entity] = append(members, stardust.Record{Entity: node.Entity, Name: trimSlashes(name)}), true
+			members, seen[node.Entity] = append(members, core.ArchiveMember{Entity: node.Entity, Path: trimSlashes(name)}), true
 		}
 	}
 	return members, nil

@@ -23,7 +23,7 @@ func TestArchivesHaveModesTimesAndLinks(t *testing.T) {
 		"d/link":   {Mode: fs.ModeSymlink | 0o777, ModTime: then, Data: []byte("script")},
 		"d/script": {Mode: 0o750, ModTime: then, Data: []byte("echo")},
 	}
-	if _, err := db.Tree().Import(t.Context(), files, 0, nil); err != nil {
+	if _, err := db.Tree().Import(t.Context(), files, "/", nil); err != nil {
 		t.Fatal(err)
 	}
 	seen := 0

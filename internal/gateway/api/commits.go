@@ -13,6 +13,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/gateway/grant"
 )
 
@@ -48,7 +49,7 @@ type Commit struct {
 // maxChanges is how many changes of a commit are listed, and maxAskedChanges how many a request for runs may ask for.
 const maxChanges, maxAskedChanges = 200, 100_000
 
-func newCommit(ctx context.Context, t *stardust.Transaction, changes history.Changes) Commit {
+func newCommit(ctx context.Context, t *stardust.Commit, changes history.Changes) Commit {
 	c := Commit{Revision: t.ID, Time: t.Time.UTC(), Changes: []Change{}, More: changes.Total - len(changes.List)}
 	if !isShareLinkRequest(ctx) { // a visitor must not learn the names with which people log in
 		c.Author = t.Author()
@@ -145,7 +146,7 @@ func (h *Handler) commitsBefore(ctx context.Context, path string, before int64, 
 	}
 	page, passed := []Commit{}, 0
 	for c, err := range history.Commits(ctx, h.db, before, &history.ChangesOptions{Scope: top.scope(path), Limit: maxChanges}) {
-		switch id := c.Transaction.ID; {
+		switch id := c.Commit.ID; {
 		case err != nil:
 			return nil, 0, err
 		case c.Changes.Total == 0 && passed < maxSkippedCommits:
@@ -153,7 +154,7 @@ func (h *Handler) commitsBefore(ctx context.Context, path string, before int64, 
 		case c.Changes.Total == 0, len(page) == limit:
 			return page, id + 1, nil
 		default:
-			page = append(page, newCommit(ctx, &c.Transaction, c.Changes))
+			page = append(page, newCommit(ctx, &c.Commit, c.Changes))
 		}
 	}
 	return page, 0, nil
@@ -191,14 +192,14 @@ func (h *Handler) runsBefore(ctx context.Context, path string, before int64, lim
 }
 
 func newRun(ctx context.Context, run *history.RunEntry) Commit {
-	c := newCommit(ctx, &run.Transaction, run.Changes)
+	c := newCommit(ctx, &run.Commit, run.Changes)
 	c.First = run.First
 	c.Counts = make(map[string]int)
 	for action, n := range run.Changes.Counts {
 		c.Counts[string(action)] = n
 	}
 	if !grant.From(ctx).Bounded() { // a tag or a message may tell of other people's files
-		c.Tags, c.Message = run.Tags, run.Transaction.Message()
+		c.Tags, c.Message = run.Tags, run.Commit.Message()
 	}
 	if run.Run != nil {
 		c.Command, c.Host = run.Run.Command, run.Run.Host
@@ -275,7 +276,7 @@ func (h *Handler) transactions(ctx context.Context, first revisionName, limit in
 		return nil, err
 	}
 	page := []Transaction{}
-	for t, err := range h.db.Transactions(from) {
+	for t, err := range h.db.Tree().Commits(from) {
 		if err != nil {
 			return nil, err
 		}
@@ -287,7 +288,7 @@ func (h *Handler) transactions(ctx context.Context, first revisionName, limit in
 	return page, nil
 }
 
-func newTransaction(t *stardust.Transaction) Transaction {
+func newTransaction(t *stardust.Commit) Transaction {
 	out := Transaction{Revision: t.ID, Time: t.Time.UTC(), Facts: make([]Fact, len(t.Facts))}
 	for i := range t.Facts {
 		f := &t.Facts[i]
@@ -330,7 +331,7 @@ func (h *Handler) versions(r *http.Request) ([]timedVersion, error) {
 	}
 	versions := []timedVersion{}
 	for _, v := range all {
-		author, err := h.db.RevisionAuthor(v.Since)
+		author, err := (*core.DB)(h.db).RevisionAuthor(v.Since)
 		if err != nil {
 			return nil, err
 		}

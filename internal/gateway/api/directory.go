@@ -15,6 +15,7 @@ import (
 	"github.com/stardustdb/stardust/history"
 	"github.com/stardustdb/stardust/internal/base/treepath"
 	"github.com/stardustdb/stardust/internal/gateway/grant"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 // MoveRequest says what to move, and where to.
@@ -104,7 +105,7 @@ func (h *Handler) makeDirectory(w http.ResponseWriter, r *http.Request) {
 }
 
 func (h *Handler) makeDirectories(ctx context.Context, path string) (record stardust.Record, made bool, err error) {
-	record, made, err = h.currentTree(ctx).MakeDirectories(path)
+	record, made, err = nodes.MakeDirectories(h.currentTree(ctx), path)
 	if made || err != nil {
 		return record, made, err
 	}
@@ -112,7 +113,7 @@ func (h *Handler) makeDirectories(ctx context.Context, path string) (record star
 	if err != nil {
 		return record, false, err
 	}
-	return h.currentTree(ctx).MakeDirectories(path)
+	return nodes.MakeDirectories(h.currentTree(ctx), path)
 }
 
 func (h *Handler) move(ctx context.Context, in *MoveRequest) (record stardust.Record, err error) {
@@ -124,7 +125,7 @@ func (h *Handler) move(ctx context.Context, in *MoveRequest) (record stardust.Re
 	}
 	tree := h.currentTree(ctx)
 	from := grant.From(ctx).Path(in.From)
-	_, err = tree.Resolve(from) // a missing source is reported as not found, and not as a conflict
+	_, err = nodes.Resolve(tree, from) // a missing source is reported as not found, and not as a conflict
 	if err := cmp.Or(err, checkDestination(ctx, tree, in.To)); err != nil {
 		return record, err
 	}
@@ -139,7 +140,7 @@ func checkDestination(ctx context.Context, tree stardust.Tree, path string) erro
 		return badRequest("to: the root cannot be the destination")
 	}
 	names := splitPath(grant.From(ctx).Path(path))
-	parent, err := tree.Resolve(strings.Join(names[:len(names)-1], "/"))
+	parent, err := nodes.Resolve(tree, strings.Join(names[:len(names)-1], "/"))
 	if err == nil && parent.Kind != stardust.KindDirectory {
 		err = badRequest("to: the parent is a file")
 	}
@@ -166,7 +167,7 @@ func (h *Handler) copy(ctx context.Context, in *CopyRequest) (record stardust.Re
 	if err := checkDestination(ctx, h.currentTree(ctx), in.To); err != nil {
 		return record, err
 	}
-	report, err := history.Copy(ctx, h.db, past.Tree(), g.Path(in.From), g.Path(in.To), &history.CopyOptions{Merge: in.Replace, Guard: accountGuard{g}})
+	report, err := history.Copy(ctx, h.db, stardust.Tree(past), g.Path(in.From), g.Path(in.To), &history.CopyOptions{Merge: in.Replace, Guard: accountGuard{g}})
 	return report.Top, err
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 const (
@@ -27,7 +28,7 @@ func chooseFreeNames(tree stardust.Tree, pairs []history.Pair, isCopy bool) (err
 			return false
 		}
 		chosen[to] = true
-		_, errResolve := tree.Resolve(to)
+		_, errResolve := nodes.Resolve(tree, to)
 		if errResolve != nil && !isNotFound(errResolve) {
 			err = errResolve
 		}

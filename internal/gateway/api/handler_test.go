@@ -16,6 +16,7 @@ import (
 	"github.com/stardustdb/stardust/client"
 	"github.com/stardustdb/stardust/internal/gateway/api"
 	"github.com/stardustdb/stardust/internal/gateway/grant"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 // do makes a request and returns the answer with its body read.
@@ -209,7 +210,7 @@ func TestABoundedGrantSeesNothingElse(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	secret, err := tree.Resolve("other/secret")
+	secret, err := nodes.Resolve(tree, "other/secret")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -302,7 +303,7 @@ func TestAListingGoesOnWhereAPageEnds(t *testing.T) {
 
 func TestHistoryIsToldBesideTagsAndMessages(t *testing.T) {
 	db := openDB(t)
-	report, err := db.Tree().Import(t.Context(), fstest.MapFS{"a": {}}, 0, &stardust.ImportOptions{Message: "first"})
+	report, err := db.Tree().Import(t.Context(), fstest.MapFS{"a": {}}, "/", &stardust.ImportOptions{Message: "first"})
 	if err == nil {
 		err = db.SetTag(t.Context(), "tag", report.Revision)
 	}

@@ -19,6 +19,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 // list streams the records of a directory, in bounded memory.
@@ -36,7 +37,7 @@ func (h *Handler) list(w http.ResponseWriter, r *http.Request, tree stardust.Tre
 	}
 	w.Header().Set("Content-Type", typeJSON)
 	l := &listWriter{w: w}
-	for child, err := range tree.ChildrenAfter(directory.Entity, query.Get("after")) {
+	for child, err := range nodes.ChildrenAfter(tree, directory.Entity, query.Get("after")) {
 		if err == nil {
 			var item any
 			if item, err = h.listItem(child, boolParam(r, "times")); err == nil {
@@ -62,13 +63,13 @@ func (h *Handler) listPage(w http.ResponseWriter, r *http.Request, limit int) {
 		return
 	}
 	tree := snapshot.Tree().WithContext(r.Context())
-	directory, err := tree.Resolve(pathOf(r))
+	directory, err := nodes.Resolve(tree, pathOf(r))
 	if err != nil {
 		writeProblem(w, r, err)
 		return
 	}
 	items, last, more := []any{}, "", false
-	for child, err := range tree.ChildrenAfter(directory.Entity, r.URL.Query().Get("after")) {
+	for child, err := range nodes.ChildrenAfter(tree, directory.Entity, r.URL.Query().Get("after")) {
 		if more = len(items) == limit; more && err == nil {
 			break
 		}
@@ -246,7 +247,7 @@ func (h *Handler) listing(r *http.Request) (*Listing, error) {
 		return nil, err
 	}
 	tree := snapshot.Tree().WithContext(r.Context())
-	node, err := tree.Resolve(pathOf(r))
+	node, err := nodes.Resolve(tree, pathOf(r))
 	if err != nil {
 		return nil, err
 	}
@@ -290,7 +291,7 @@ func (h *Handler) listing(r *http.Request) (*Listing, error) {
 }
 
 func (h *Handler) listingEntry(tree stardust.Tree, record stardust.Record) (Entry, error) {
-	kept, err := tree.FileAttributes(record.Entity)
+	kept, err := nodes.FileAttributes(tree, record.Entity)
 	if err != nil {
 		return Entry{}, err
 	}
@@ -369,7 +370,7 @@ func (h *Handler) sortDirectory(ctx context.Context, tree stardust.Tree, key sor
 		return known, nil
 	}
 	s := sorter{collator: collate.New(language.Und, collate.Loose)}
-	for child, err := range tree.DescribedChildren(key.entity) {
+	for child, err := range nodes.DescribedChildren(tree, key.entity) {
 		if len(s.children) == maxUncachedChildren {
 			h.sortCache.sorting.Lock()
 			defer h.sortCache.sorting.Unlock() //nolint:gocritic // the loop comes here once
@@ -394,7 +395,7 @@ func (h *Handler) sortDirectory(ctx context.Context, tree stardust.Tree, key sor
 }
 
 // sortRank returns a child's primary sort key: its size or its time. The name breaks ties.
-func (h *Handler) sortRank(child *stardust.Described, by string) (int64, error) {
+func (h *Handler) sortRank(child *nodes.Described, by string) (int64, error) {
 	switch by {
 	case bySize:
 		return child.Size, nil

@@ -13,6 +13,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/client"
 	"github.com/stardustdb/stardust/internal/gateway/api"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 func driveListing(t *testing.T, c *pageClient) {
@@ -55,16 +56,16 @@ func driveListing(t *testing.T, c *pageClient) {
 
 func TestALargeListingStaysAtItsRevision(t *testing.T) {
 	db := openDB(t)
-	nodes := make([]stardust.NewNode, 2500)
-	for i := range nodes {
-		nodes[i].Name = fmt.Sprint("n", i)
+	created := make([]stardust.NewNode, 2500)
+	for i := range created {
+		created[i].Name = fmt.Sprint("n", i)
 	}
-	if _, err := db.Tree().Create(nodes...); err != nil {
+	if _, err := db.Tree().Create(created...); err != nil {
 		t.Fatal(err)
 	}
 	c, _ := newClient(serve(t, api.New(db, nil), nil), nil)
 	first, err := c.Listing(t.Context(), "", nil)
-	if _, _, failed := db.Tree().MakeDirectories("a"); errors.Join(err, failed) != nil {
+	if _, _, failed := nodes.MakeDirectories(db.Tree(), "a"); errors.Join(err, failed) != nil {
 		t.Fatal(err, failed)
 	}
 	for at, want := range map[int64]string{first.Revision: "n2000", 0: "n1999"} {
@@ -82,7 +83,7 @@ func TestAnUploadsTimeKeepsThePermissions(t *testing.T) {
 	}
 	c, _ := newClient(serve(t, api.New(db, nil), nil), nil)
 	_, err = c.Write(t.Context(), "run", strings.NewReader("2"), &client.WriteOptions{Modified: time.Unix(5, 0)})
-	if kept, _ := db.Tree().FileAttributes(old.Entity); err != nil || kept.Mode != fs.FileMode(0o750) || kept.ModTime.Unix() != 5 {
+	if kept, _ := nodes.FileAttributes(db.Tree(), old.Entity); err != nil || kept.Mode != fs.FileMode(0o750) || kept.ModTime.Unix() != 5 {
 		t.Errorf("%+v, %v", kept, err)
 	}
 }

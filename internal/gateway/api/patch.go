@@ -18,7 +18,7 @@ import (
 	"github.com/stardustdb/stardust/internal/base/dust"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/gateway/grant"
-	"github.com/stardustdb/stardust/internal/inside"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 // patchRequest says how to change the attributes of several nodes.
@@ -57,11 +57,11 @@ func (h *Handler) patchSeveral(ctx context.Context, in *patchRequest) error {
 	if err := in.readTyped(now); err != nil {
 		return err
 	}
-	_, err = inside.Of(h.currentTree(ctx)).RetryBatch(func(b *stardust.Batch) error {
+	_, err = nodes.RetryBatch(h.currentTree(ctx), func(b *stardust.Batch) error {
 		for _, path := range paths {
 			patch, err := in.patchFor(grant.From(ctx), b, path)
 			if err == nil {
-				err = b.Patch(path, patch, 0)
+				err = b.Patch(path, patch, nil)
 			}
 			if err != nil {
 				return err

@@ -20,7 +20,9 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/base/dust"
 	"github.com/stardustdb/stardust/internal/base/parse"
+	"github.com/stardustdb/stardust/internal/documents"
 	"github.com/stardustdb/stardust/internal/gateway/grant"
 )
 
@@ -68,7 +70,7 @@ func (h *Handler) checkJSONMembers(text []byte, schema *huma.Schema) error {
 		return err
 	}
 	defer document.Close()
-	object, err := document.Root()
+	object, err := documents.Root(document)
 	if err != nil {
 		return err
 	}
@@ -78,8 +80,9 @@ func (h *Handler) checkJSONMembers(text []byte, schema *huma.Schema) error {
 		message := fmt.Sprintf(format+"; the members are %s", name, strings.Join(known, ", "))
 		return newProblem(stardust.StatusInvalidArgument, "", message, http.StatusUnprocessableEntity)
 	}
-	given := make(map[string]stardust.Value)
-	for name, value := range object.Members() {
+	given := make(map[string]dust.Value)
+	for _, m := range object.Members() {
+		name := m.Name
 		i := slices.IndexFunc(known, func(member string) bool { return strings.EqualFold(member, name) })
 		if i < 0 {
 			return refuse("%.80q: unknown member", name)
@@ -87,10 +90,10 @@ func (h *Handler) checkJSONMembers(text []byte, schema *huma.Schema) error {
 		if _, repeated := given[known[i]]; repeated {
 			return refuse("%q: is given more than once", known[i])
 		}
-		given[known[i]] = value
+		given[known[i]] = m.Value
 	}
 	for _, name := range schema.Required {
-		if value, ok := given[name]; !ok || value.Kind() == stardust.ValueNull {
+		if value, ok := given[name]; !ok || value.Kind() == dust.Null {
 			return refuse("%q: is missing", name)
 		}
 	}

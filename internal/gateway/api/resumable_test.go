@@ -24,6 +24,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/gateway/api"
 	"github.com/stardustdb/stardust/internal/gateway/grant"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 // tus makes a tus request and returns the response with its body read.
@@ -109,7 +110,7 @@ func TestAnUploadGoesOnWhereItsConnectionBroke(t *testing.T) {
 	if got := resp.Header.Get("Upload-Offset"); got != strconv.Itoa(third) {
 		t.Fatalf("after the break: %s, want %d", got, third)
 	}
-	if _, err := db.Tree().Resolve("a"); !errors.Is(err, stardust.StatusNotFound) {
+	if _, err := nodes.Resolve(db.Tree(), "a"); !errors.Is(err, stardust.StatusNotFound) {
 		t.Errorf("something is there already: %v", err)
 	}
 
@@ -126,7 +127,7 @@ func TestAnUploadGoesOnWhereItsConnectionBroke(t *testing.T) {
 	if resp.StatusCode != http.StatusNoContent || resp.Header.Get("Upload-Offset") != strconv.Itoa(len(content)) {
 		t.Fatalf("the rest: %s %s %v", resp.Status, text, resp.Header)
 	}
-	record, err := db.Tree().Resolve("a/b.bin")
+	record, err := nodes.Resolve(db.Tree(), "a/b.bin")
 	if err != nil || record.Digest != stardust.Digest(sha256.Sum256(content)) || resp.Header.Get("ETag") != `"`+record.Digest.String()+`"` {
 		t.Errorf("the file: %+v, %v, %v", record, err, resp.Header)
 	}
@@ -163,7 +164,7 @@ func TestTheLastByteCountsOnceTheFileIsStored(t *testing.T) {
 	if resp, text := tus(t, "PATCH", at, addition(4), strings.NewReader("5")); resp.StatusCode != http.StatusNoContent {
 		t.Errorf("the last byte again: %s %s", resp.Status, text)
 	}
-	if got, err := db.Tree().Resolve("a"); err != nil || got.Size != 5 {
+	if got, err := nodes.Resolve(db.Tree(), "a"); err != nil || got.Size != 5 {
 		t.Errorf("the file: %+v, %v", got, err)
 	}
 }
@@ -195,7 +196,7 @@ func TestConditionsOfAnUploadHoldAtItsEnd(t *testing.T) {
 		t.Errorf("an upload with wrong bytes is kept: %s", resp.Status)
 	}
 	for name, want := range map[string]int64{"a": 6, "b": 5} {
-		if got, err := db.Tree().Resolve(name); err != nil || got.Size != want {
+		if got, err := nodes.Resolve(db.Tree(), name); err != nil || got.Size != want {
 			t.Errorf("%s: %+v, %v", name, got, err)
 		}
 	}
@@ -288,7 +289,7 @@ func TestAnUploadIsThereForItsOwnerAlone(t *testing.T) {
 	if resp, _ := tus(t, "PATCH", at, addition(0), strings.NewReader("12345")); resp.StatusCode != http.StatusNoContent {
 		t.Errorf("its owner: %s", resp.Status)
 	}
-	if _, err := db.Tree().Resolve("team/file"); err != nil {
+	if _, err := nodes.Resolve(db.Tree(), "team/file"); err != nil {
 		t.Error(err)
 	}
 }
@@ -329,7 +330,7 @@ func TestBadUploadsAreRefused(t *testing.T) {
 	if resp, text := tus(t, "PATCH", at, addition(0), io.MultiReader(strings.NewReader("123456789"))); resp.StatusCode != http.StatusRequestEntityTooLarge {
 		t.Errorf("more than promised, piece by piece: %s %s", resp.Status, text)
 	}
-	if _, err := db.Tree().Resolve("a"); !errors.Is(err, stardust.StatusNotFound) {
+	if _, err := nodes.Resolve(db.Tree(), "a"); !errors.Is(err, stardust.StatusNotFound) {
 		t.Errorf("something is stored: %v", err)
 	}
 	if resp, _ := tus(t, "DELETE", at, nil, nil); resp.StatusCode != http.StatusNoContent {
@@ -353,7 +354,7 @@ func TestAnEmptyUploadIsAnEmptyFile(t *testing.T) {
 	if err := c.ContinueUpload(t.Context(), id, strings.NewReader("")); err != nil {
 		t.Error(err)
 	}
-	if got, err := db.Tree().Resolve("empty"); err != nil || got.Size != 0 {
+	if got, err := nodes.Resolve(db.Tree(), "empty"); err != nil || got.Size != 0 {
 		t.Errorf("%+v, %v", got, err)
 	}
 }
@@ -382,7 +383,7 @@ func TestTheAnswerOfAnUploadNamesItsOwnVersion(t *testing.T) {
 			t.Fatal(err)
 		}
 		want := stardust.Digest(sha256.Sum256([]byte(content)))
-		record, err := then.Tree().Resolve("a")
+		record, err := nodes.Resolve(then.Tree(), "a")
 		if err != nil || record.Digest != want || resp.Header.Get("ETag") != `"`+want.String()+`"` {
 			t.Fatalf("upload %d: the answer %v names %+v, %v", i, resp.Header, record, err)
 		}

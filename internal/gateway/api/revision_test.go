@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/gateway/api"
 	"github.com/stardustdb/stardust/internal/gateway/grant"
 )
@@ -24,7 +25,7 @@ func TestTagsAndTimesNameRevisionsWithinTheGrant(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	when, err := db.RevisionTime(old.Revision)
+	when, err := (*core.DB)(db).RevisionTime(old.Revision)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history"
 	"github.com/stardustdb/stardust/internal/gateway/grant"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 // Codes of problems that only this interface has.
@@ -73,13 +74,13 @@ func (h *Handler) objectsAt(ctx context.Context, asked int64) (stardust.Objects,
 		return stardust.Objects{}, err
 	}
 	if revision == 0 {
-		return h.db.Objects().WithContext(ctx), nil
+		return stardust.Objects(h.db.Tree().WithContext(ctx)), nil
 	}
 	snapshot, err := h.pastSnapshot(ctx, revision)
 	if err != nil {
 		return stardust.Objects{}, err
 	}
-	return snapshot.Objects().WithContext(ctx), nil
+	return stardust.Objects(snapshot.Tree().WithContext(ctx)), nil
 }
 
 // currentTree returns the current tree, for writes.
@@ -92,7 +93,7 @@ func (h *Handler) requestedTree(r *http.Request) (stardust.Tree, error) {
 		return stardust.Tree{}, err
 	}
 	objects, err := h.objectsAt(r.Context(), revision)
-	return objects.Tree(), err
+	return stardust.Tree(objects), err
 }
 
 // snapshot returns a snapshot of the revision that a request asks for, for a response that takes several reads.
@@ -124,7 +125,7 @@ func (h *Handler) resolve(r *http.Request) (stardust.Tree, stardust.Record, erro
 	if err != nil {
 		return tree, stardust.Record{}, err
 	}
-	record, err := tree.Resolve(pathOf(r))
+	record, err := nodes.Resolve(tree, pathOf(r))
 	return tree, record, err
 }
 
@@ -226,7 +227,7 @@ func (r grantRoot) scope(path string) history.Scope {
 }
 
 func entityAt(tree stardust.Tree, path string) (int64, error) {
-	record, err := tree.Resolve(path)
+	record, err := nodes.Resolve(tree, path)
 	if isNotFound(err) || errors.Is(err, stardust.StatusInvalidArgument) { // a file may be in the way
 		return noEntity, nil
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/gateway/api"
 	"github.com/stardustdb/stardust/internal/gateway/grant"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 func connect(t *testing.T, base string) *pageClient {
@@ -43,7 +44,7 @@ func TestARecursiveRemovalIsOneCommit(t *testing.T) {
 		t.Fatal(err)
 	}
 	commits := 0
-	for _, err := range db.Transactions(made[0].Revision + 1) {
+	for _, err := range db.Tree().Commits(made[0].Revision + 1) {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -90,11 +91,11 @@ func TestACopyIsAsItWas(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	nodes := []stardust.NewNode{{Name: "many", Parent: link.Parent}}
+	created := []stardust.NewNode{{Name: "many", Parent: link.Parent}}
 	for i := range stardust.MaxNodes - 1 {
-		nodes = append(nodes, stardust.NewNode{Name: fmt.Sprintf("%04d", i), Under: 1 + i/1000*1000})
+		created = append(created, stardust.NewNode{Name: fmt.Sprintf("%04d", i), Under: 1 + i/1000*1000})
 	}
-	if _, err := tree.Create(nodes...); err != nil {
+	if _, err := tree.Create(created...); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := tree.Put("all/a", strings.NewReader("second"), &stardust.PutOptions{File: &stardust.FileAttributes{HasMode: true, Mode: 0o600}}); err != nil {
@@ -108,28 +109,28 @@ func TestACopyIsAsItWas(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, path := range []string{"all/a", "copy/a"} {
-		record, err := tree.Resolve(path)
+		record, err := nodes.Resolve(tree, path)
 		if err != nil || record.Digest != made.Digest {
 			t.Fatalf("%s: %+v, %v", path, record, err)
 		}
-		if got, err := tree.FileAttributes(record.Entity); err != nil || got.Mode != 0o640 || !got.ModTime.Equal(when) {
+		if got, err := nodes.FileAttributes(tree, record.Entity); err != nil || got.Mode != 0o640 || !got.ModTime.Equal(when) {
 			t.Errorf("%s: %+v, %v", path, got, err)
 		}
 	}
-	record, err := tree.Resolve("copy/deep/link")
+	record, err := nodes.Resolve(tree, "copy/deep/link")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, err := tree.FileAttributes(record.Entity); err != nil || !got.Symlink {
+	if got, err := nodes.FileAttributes(tree, record.Entity); err != nil || !got.Symlink {
 		t.Errorf("the link: %+v, %v", got, err)
 	}
 	var all [2][]string
 	for i, top := range []string{"all", "copy"} {
-		directory, err := tree.Resolve(top)
+		directory, err := nodes.Resolve(tree, top)
 		if err != nil {
 			t.Fatal(err)
 		}
-		for entry, err := range tree.Walk(directory.Entity) {
+		for entry, err := range nodes.Walk(tree, directory.Entity) {
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -275,7 +276,7 @@ func TestSeveralObeyTheGrant(t *testing.T) {
 	if err := writer.RemoveAll(t.Context(), "one"); err != nil {
 		t.Error(err)
 	}
-	if _, err := db.Tree().Resolve("out/two"); err != nil {
+	if _, err := nodes.Resolve(db.Tree(), "out/two"); err != nil {
 		t.Error(err)
 	}
 }

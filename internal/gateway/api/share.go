@@ -14,6 +14,7 @@ import (
 	"github.com/stardustdb/stardust/internal/base/system"
 	"github.com/stardustdb/stardust/internal/gateway/accounts"
 	"github.com/stardustdb/stardust/internal/gateway/grant"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 const (
@@ -121,7 +122,7 @@ func (h *Handler) createShare(w http.ResponseWriter, r *http.Request, schema *hu
 	}
 	g := grant.From(ctx)
 	path := g.Path(trimSlashes(in.Path))
-	record, err := view.Tree().Resolve(path)
+	record, err := nodes.Resolve(stardust.Tree(view), path)
 	if err != nil {
 		return nil, err
 	}

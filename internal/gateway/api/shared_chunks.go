@@ -13,7 +13,9 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/gateway/grant"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/storage/chunk"
 )
 
@@ -102,7 +104,7 @@ type ownChunk struct {
 }
 
 func newChunkComparison(tree stardust.Tree, name string, effort int) (*chunkComparison, error) {
-	file, err := tree.Resolve(name)
+	file, err := nodes.Resolve(tree, name)
 	if err != nil {
 		return nil, err
 	}
@@ -113,7 +115,7 @@ func newChunkComparison(tree stardust.Tree, name string, effort int) (*chunkComp
 		tree: tree, file: file, own: make(map[stardust.Digest]*ownChunk), left: effort,
 		result: Sharing{Chunks: []SharedChunk{}, Files: []SharedFile{}, Copies: []string{}, Complete: true},
 	}
-	for piece, err := range tree.Chunks(file.Digest) {
+	for piece, err := range core.Tree(tree).Chunks(file.Digest) {
 		if err != nil {
 			return nil, err
 		}
@@ -143,11 +145,11 @@ func (c *chunkComparison) spendEffort() bool {
 // search compares the files beneath a directory, except those whose paths begin with done.
 // Paths are as the client sees them.
 func (c *chunkComparison) search(ctx context.Context, directory, done string) error {
-	start, err := c.tree.Resolve(grant.From(ctx).Path(directory))
+	start, err := nodes.Resolve(c.tree, grant.From(ctx).Path(directory))
 	if err != nil {
 		return err
 	}
-	for entry, err := range c.tree.Walk(start.Entity) {
+	for entry, err := range nodes.Walk(c.tree, start.Entity) {
 		if err != nil {
 			return err
 		}
@@ -198,7 +200,7 @@ func (c *chunkComparison) sharedBytes(other stardust.Record) (shared int64, err 
 		mark(other.Digest) // it is a single chunk, so its manifest need not be read
 		return shared, nil
 	}
-	for piece, err := range c.tree.Chunks(other.Digest) {
+	for piece, err := range core.Tree(c.tree).Chunks(other.Digest) {
 		if err != nil || !c.spendEffort() {
 			return shared, err
 		}

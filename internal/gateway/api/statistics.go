@@ -11,6 +11,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 // Growth says how a database grew.
@@ -76,7 +77,7 @@ func (h *Handler) readGrowth(r *http.Request) (*Growth, error) {
 	g.payloadBytes = info.PayloadBytes
 	until := time.Now().Add(maxSearchTime) //nolint:forbidigo // bounds the work, decides nothing
 	complete := true
-	for t, err := range h.db.Transactions(g.now.Revision + 1) {
+	for t, err := range h.db.Tree().Commits(g.now.Revision + 1) {
 		if err == nil {
 			err = ctx.Err()
 		}
@@ -125,7 +126,7 @@ func (g *growthCache) addPoint() {
 }
 
 // countGrowth adds a commit's changes of files and bytes to the cached growth.
-func (h *Handler) countGrowth(ctx context.Context, t *stardust.Transaction) error {
+func (h *Handler) countGrowth(ctx context.Context, t *stardust.Commit) error {
 	before, after, err := h.treesBeforeAndAfter(ctx, t)
 	if err != nil {
 		return err
@@ -163,7 +164,7 @@ func (h *Handler) countGrowth(ctx context.Context, t *stardust.Transaction) erro
 
 // treesBeforeAndAfter returns the trees before and after a transaction, as far as they were
 // not forgotten.
-func (h *Handler) treesBeforeAndAfter(ctx context.Context, t *stardust.Transaction) (before, after stardust.Tree, err error) {
+func (h *Handler) treesBeforeAndAfter(ctx context.Context, t *stardust.Commit) (before, after stardust.Tree, err error) {
 	old, err := h.db.KeptBefore(t.ID)
 	if err != nil {
 		return before, after, err
@@ -230,7 +231,7 @@ func (h *Handler) listLargestFiles(r *http.Request) (*findings, error) {
 func walk(ctx context.Context, tree stardust.Tree, node stardust.Record, see func(stardust.Entry) (more bool)) (all bool, err error) {
 	bounded, cancel := context.WithTimeout(ctx, maxSearchTime)
 	defer cancel()
-	for entry, err := range tree.WithContext(bounded).Walk(node.Entity) {
+	for entry, err := range nodes.Walk(tree.WithContext(bounded), node.Entity) {
 		switch {
 		case err != nil && isTimeUp(bounded) && ctx.Err() == nil:
 			return false, nil
@@ -307,7 +308,7 @@ func (h *Handler) directoryOutline(r *http.Request) (*Outline, error) {
 		return nil, err
 	}
 	tree := snapshot.Tree().WithContext(r.Context())
-	directory, err := tree.Resolve(pathOf(r))
+	directory, err := nodes.Resolve(tree, pathOf(r))
 	if err != nil {
 		return nil, err
 	}

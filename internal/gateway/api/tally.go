@@ -6,6 +6,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 // tallyRequest names the nodes that a client is about to remove, move or copy.
@@ -53,7 +54,7 @@ func (h *Handler) tally(ctx context.Context, in *tallyRequest) (counted tally, _
 
 // add counts the node at a path, and the files beneath that node.
 func (t *tally) add(view stardust.Tree, path string) error {
-	record, err := view.Resolve(path)
+	record, err := nodes.Resolve(view, path)
 	if err != nil {
 		return err
 	}
@@ -62,7 +63,7 @@ func (t *tally) add(view stardust.Tree, path string) error {
 		return nil
 	}
 	t.Directories++
-	for entry, err := range view.Walk(record.Entity) {
+	for entry, err := range nodes.Walk(view, record.Entity) {
 		if err != nil {
 			return err
 		}

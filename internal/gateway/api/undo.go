@@ -12,6 +12,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/gateway/grant"
 )
 
@@ -185,7 +186,7 @@ func (h *Handler) listDeletedFiles(r *http.Request) (*Deletions, error) {
 			if last.Time, err = h.times.Of(h.db, d.Revision); err != nil {
 				return nil, err
 			}
-			if last.Author, err = h.db.RevisionAuthor(d.Revision); err != nil {
+			if last.Author, err = (*core.DB)(h.db).RevisionAuthor(d.Revision); err != nil {
 				return nil, err
 			}
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/gateway/api"
 	"github.com/stardustdb/stardust/internal/gateway/grant"
 	"github.com/stardustdb/stardust/internal/testing/kit"
@@ -108,7 +109,7 @@ func TestThePastBeyondARootStaysOutOfReach(t *testing.T) {
 func TestRunsTellOnlyWhatAGrantShows(t *testing.T) {
 	db := openDB(t)
 	var revisions []int64
-	kit.Must(t, db.Run(t.Context(), &stardust.RunOptions{Command: "import"}, func(ctx context.Context) error {
+	kit.Must(t, (*core.DB)(db).Run(t.Context(), &core.RunOptions{Command: "import"}, func(ctx context.Context) error {
 		for _, path := range []string{"home/early", "secret", "home/late"} {
 			record, err := db.Tree().WithContext(ctx).Put(path, strings.NewReader(path), &stardust.PutOptions{Parents: true})
 			kit.Must(t, err)
@@ -155,7 +156,7 @@ func TestHistoryChangesNoAttributeThatAnAccountMayNotPatch(t *testing.T) {
 		first := put("1", `{"own":1,"app/approved":true,"app/blocked":null,"stardust/file":{"mode":"0644","mtime":"2020-01-01T00:00:00Z"}}`)
 		second := put("2", `{"own":2,"app/approved":null,"app/blocked":true,"stardust/file":{"mode":"0600"}}`)
 		kit.Must(t, back(first, second))
-		document, err := db.Tree().PathAttributes("home/a")
+		document, err := db.Tree().Attributes("home/a")
 		kit.Must(t, err)
 		text, _ := document.JSON()
 		want := `{"app/blocked":true,"own":1,"stardust/file":{"mode":"0600","mtime":"2020-01-01T00:00:00Z"}`

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/core"
 )
 
 // maxTimes bounds how many revisions' times are remembered.
@@ -20,7 +21,7 @@ type Times struct {
 }
 
 // Of returns the time of a revision in UTC, zero when there is no such
-// transaction, and otherwise the errors of [stardust.DB.RevisionTime].
+// transaction, and otherwise the errors of [core.DB.RevisionTime].
 func (t *Times) Of(db *stardust.DB, revision int64) (time.Time, error) {
 	if revision <= 0 {
 		return time.Time{}, nil
@@ -31,7 +32,7 @@ func (t *Times) Of(db *stardust.DB, revision int64) (time.Time, error) {
 	if ok {
 		return at, nil
 	}
-	at, err := db.RevisionTime(revision)
+	at, err := (*core.DB)(db).RevisionTime(revision)
 	if err != nil && !errors.Is(err, stardust.StatusNotFound) {
 		return time.Time{}, err
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/core"
 )
 
 // Serve answers a request with a payload, or with what its ranges and conditions
@@ -69,7 +70,7 @@ func (c *payloadReader) writeN(w io.Writer, limit int64) (int64, error) {
 	if _, err := c.reader.Seek(at, io.SeekStart); err != nil {
 		return 0, err
 	}
-	n, err := c.reader.WriteN(w, limit)
+	n, err := (*core.Stream)(c.reader).WriteN(w, limit)
 	_, _ = c.Seek(n, io.SeekCurrent)
 	return n, err
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/localname"
 	"github.com/stardustdb/stardust/internal/gateway/fusemount"
-	"github.com/stardustdb/stardust/internal/inside"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 // directory is the FUSE node of a directory.
@@ -116,12 +116,12 @@ type listing struct {
 	// come first, and not again if they came into the database since.
 	made    map[string]bool
 	waiting []*file
-	next    func() (stardust.Described, error, bool)
+	next    func() (nodes.Described, error, bool)
 	stop    func()
 	failed  syscall.Errno // why next has ended early
 	// last is the entry just listed, which the kernel looks up next. It is nil for a file that is not in the database
 	// yet.
-	last *stardust.Described
+	last *nodes.Described
 }
 
 var (
@@ -186,7 +186,7 @@ func (l *listing) begin() {
 		l.made[name] = true
 		l.waiting = append(l.waiting, f)
 	}
-	l.next, l.stop = iter.Pull2(inside.Of(l.view.tree).DatedChildren(l.view.contentTimes, l.directory.entity))
+	l.next, l.stop = iter.Pull2(nodes.DatedChildren(l.view.tree, l.view.contentTimes, l.directory.entity))
 }
 
 // maxEntriesWithAttributes is how many entries of a listing come with their attributes. Each takes a

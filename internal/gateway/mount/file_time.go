@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/inside"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 // The times that stat shows move when a file changes, and only then, because programs such as git and make decide by them.
@@ -22,9 +22,9 @@ import (
 // shownAttributes returns a node's stored metadata, with the modification time to show.
 func (v *view) shownAttributes(entity int64) (stardust.FileAttributes, error) {
 	if !v.live {
-		return v.tree.FileAttributes(entity)
+		return nodes.FileAttributes(v.tree, entity)
 	}
-	return inside.Of(v.tree).DatedAttributes(v.contentTimes, entity)
+	return nodes.DatedAttributes(v.tree, v.contentTimes, entity)
 }
 
 // modTime returns a node's modification time, given its shownAttributes.
@@ -37,7 +37,7 @@ func (v *view) modTime(kept *stardust.FileAttributes, revision int64) time.Time 
 // its stored one, setting the stored one would make no commit and have no effect. So the shown time is stored first, which
 // is reported as isStored.
 func (v *view) prepareToSetTime(request context.Context, entity int64, wanted time.Time) (isStored bool, _ error) {
-	stored, err := v.tree.FileAttributes(entity)
+	stored, err := nodes.FileAttributes(v.tree, entity)
 	if err != nil || stored.ModTime.IsZero() || !stored.ModTime.Equal(wanted) {
 		return false, err
 	}

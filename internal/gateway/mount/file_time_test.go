@@ -11,6 +11,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
@@ -106,8 +107,8 @@ func TestOnlyReplacedContentShowsTheTimeOfItsCommand(t *testing.T) {
 		f.stop()
 		f.start(nil)
 	}
-	record, errRecord := f.db.Tree().Resolve("app/replaced")
-	stored, err := f.db.Tree().FileAttributes(record.Entity)
+	record, errRecord := nodes.Resolve(f.db.Tree(), "app/replaced")
+	stored, err := nodes.FileAttributes(f.db.Tree(), record.Entity)
 	kit.Must(t, errRecord, err)
 	if stored.ModTime.Unix() != 1000 {
 		t.Errorf("the stored time is %v", stored.ModTime)
@@ -157,7 +158,7 @@ func TestAMountRemembersOnlyFilesThatExist(t *testing.T) {
 	f.released()
 	const show = "stat --cached=never -c '%i %z' kept"
 	before := f.sh(show)
-	gone, err := f.db.Tree().Resolve("gone")
+	gone, err := nodes.Resolve(f.db.Tree(), "gone")
 	kit.Must(t, err, f.db.Tree().RemoveAll(gone.Entity))
 
 	s := f.mount.shared

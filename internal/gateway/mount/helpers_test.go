@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -74,7 +75,7 @@ func (f *fixture) path(name string) string { return filepath.Join(f.dir, name) }
 // content returns what the database has at a path.
 func (f *fixture) content(path string) string {
 	f.t.Helper()
-	record, err := f.db.Tree().Resolve(path)
+	record, err := nodes.Resolve(f.db.Tree(), path)
 	if err != nil {
 		f.t.Fatal(err)
 	}

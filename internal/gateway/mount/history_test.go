@@ -41,7 +41,7 @@ func (f *fixture) putWith(at, content, attributes string) int64 {
 func (f *fixture) wantUndo(to int64) {
 	f.t.Helper()
 	latest, err := history.ResolveUndo(f.t.Context(), f.db, history.Latest, "")
-	kit.Must(f.t, err, history.Undo(f.t.Context(), f.db, latest, &history.UndoOptions{Run: true}))
+	kit.Must(f.t, err, kit.ErrorOf(history.TakeBack(f.t.Context(), f.db, latest, &history.UndoOptions{Run: true})))
 	then, err := f.db.AsOf(to)
 	kit.Must(f.t, err)
 	differences, err := history.Diff(then.Tree(), f.db.Tree(), "")
@@ -76,7 +76,7 @@ func TestOnlyASaveHandsAttributesOver(t *testing.T) {
 		f.sh(script)
 		f.stop()
 		var all attributes.Set
-		document, err := f.db.Tree().PathAttributes("f")
+		document, err := f.db.Tree().Attributes("f")
 		kit.Must(t, err, document.Decode(&all))
 		got := string(all.Lasting().JSON())
 		if got != want || strings.Contains(string(all.JSON()), "gzip") {
@@ -125,7 +125,7 @@ func (f *fixture) wantFile(at, want string) {
 	f.t.Helper()
 	var all attributes.Set
 	content, errRead := f.db.Tree().ReadFile(at)
-	document, err := f.db.Tree().PathAttributes(at)
+	document, err := f.db.Tree().Attributes(at)
 	kit.Must(f.t, errRead, err)
 	kit.Must(f.t, document.Decode(&all))
 	got := string(content) + string(all.Lasting().JSON())
@@ -151,7 +151,7 @@ func TestAnUndoneSaveKeepsTheFileAndItsLabels(t *testing.T) {
 					f.putWith("f", "2", "{c 3}")
 				}
 				for _, revision := range []int64{saved, labeled} {
-					kit.Must(t, history.Undo(t.Context(), f.db, revision, &history.UndoOptions{Run: true}))
+					kit.Must(t, kit.ErrorOf(history.TakeBack(t.Context(), f.db, revision, &history.UndoOptions{Run: true})))
 				}
 				f.wantFile("f", want)
 				f.sh("test ! -e f.bak")
@@ -165,7 +165,7 @@ func TestAnUndoneSaveLeavesARemovedFileRemoved(t *testing.T) {
 	f, _ := mountedWithPauses(t)
 	f.sh("printf 1 | tee a b; sed -i s/1/2/ a b")
 	saved := f.revision()
-	kit.Must(t, f.db.Tree().Delete("a", nil), history.Undo(t.Context(), f.db, saved, &history.UndoOptions{Run: true}))
+	kit.Must(t, f.db.Tree().Delete("a", nil), kit.ErrorOf(history.TakeBack(t.Context(), f.db, saved, &history.UndoOptions{Run: true})))
 	f.sh("test ! -e a; grep 1 b")
 }
 
@@ -291,7 +291,7 @@ func TestRetentionCountsEachCommitOfABurst(t *testing.T) {
 	_, err := f.db.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 3})
 	kit.Must(t, err)
 	f.sh(fmt.Sprintf("test -e .stardust/%d/d; test ! -e .stardust/%d", f.revision()-2, f.revision()-3))
-	err = history.Undo(t.Context(), f.db, f.revision(), &history.UndoOptions{Run: true})
+	err = kit.ErrorOf(history.TakeBack(t.Context(), f.db, f.revision(), &history.UndoOptions{Run: true}))
 	if !status.HasCode(err, stardust.CodeForgotten) {
 		t.Errorf("the undo of a partly forgotten burst: %v", err)
 	}
@@ -342,7 +342,7 @@ func TestADirectoryOfALargeImportKeepsItsTime(t *testing.T) {
 	for i := range 1100 { // more than one commit
 		source[fmt.Sprint("d/", i)] = new(fstest.MapFile)
 	}
-	_, err := f.db.Tree().Import(t.Context(), source, 0, nil)
+	_, err := f.db.Tree().Import(t.Context(), source, "/", nil)
 	kit.Must(t, err)
 	f.sh(`test "$(stat -c %Y d)" = 1000`)
 }

@@ -9,14 +9,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/core"
 )
 
 func TestRunsAreShownByDateAndTag(t *testing.T) {
 	f := mounted(t, nil)
 	for day, failure := range []error{nil, nil, context.Canceled} {
 		at := time.Date(2030, 5, 1+day, 2, 0, 0, 0, time.Local)
-		err := f.db.Run(t.Context(), &stardust.RunOptions{Time: at}, func(ctx context.Context) error {
+		err := (*core.DB)(f.db).Run(t.Context(), &core.RunOptions{Time: at}, func(ctx context.Context) error {
 			_, err := f.db.Tree().WithContext(ctx).Put("f", strings.NewReader(at.Weekday().String()), nil)
 			return errors.Join(err, failure)
 		})

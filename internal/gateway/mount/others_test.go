@@ -15,6 +15,8 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
+	"github.com/stardustdb/stardust/internal/db/core"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/objectstore/memory"
@@ -31,7 +33,7 @@ func (f *fixture) put(path, content string) {
 // remove is another writer's removal.
 func (f *fixture) remove(path string) {
 	f.t.Helper()
-	record, err := f.db.Tree().Resolve(path)
+	record, err := nodes.Resolve(f.db.Tree(), path)
 	if err == nil {
 		err = f.db.Tree().Remove(record.Entity, 0)
 	}
@@ -222,7 +224,7 @@ for step in lambda: os.fsync(f), lambda: f.write(", more"), f.close:
 func TestAFileWithoutATimeHasThatOfItsCommit(t *testing.T) {
 	f := mounted(t, nil)
 	f.put("file", "x")
-	want, err := f.db.RevisionTime(f.revision())
+	want, err := (*core.DB)(f.db).RevisionTime(f.revision())
 	if got := f.sh("date -r file +%s%N"); err != nil || got != itoa(want.UnixNano())+"\n" {
 		t.Errorf("got %s, want %v, %v", got, want, err)
 	}

@@ -112,7 +112,7 @@ func (f *file) createNode(s *programChange, node stardust.NewNode) (_ stardust.R
 		return stardust.Record{}, err
 	}
 	f.view.entryTime(f.parent) // follows the log past this commit, before a forget or a large import can prevent that
-	if node.Attributes != nil {
+	if inherited, _ := node.Attributes.(*stardust.Document); inherited != nil {
 		f.view.saves.NoteHeir(&made[0])
 	}
 	f.view.mu.Lock()

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 // commits returns how many revisions a script makes.
@@ -22,7 +24,7 @@ func (f *fixture) commits(script string) int64 {
 // since counts the commits after a revision; the numbers of new nodes come between.
 func (f *fixture) since(revision int64) (n int64) {
 	f.t.Helper()
-	for _, err := range f.db.Transactions(revision + 1) {
+	for _, err := range f.db.Tree().Commits(revision + 1) {
 		if err != nil {
 			f.t.Fatal(err)
 		}
@@ -152,7 +154,7 @@ func TestAnFsyncOfADirectoryCommitsItsNewNames(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer file.Close()
-	if _, err := f.db.Tree().Resolve("d/b"); err == nil {
+	if _, err := nodes.Resolve(f.db.Tree(), "d/b"); err == nil {
 		t.Error("it was there before")
 	}
 	f.sh("sync d")

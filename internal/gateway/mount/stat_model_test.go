@@ -16,6 +16,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
@@ -230,7 +231,7 @@ func (m *statModel) replace(name string, content []byte, command func() error) {
 	m.compare(nil, func() { kit.Must(m.t, command(), os.WriteFile(m.local+"/"+name, content, 0o644)) })
 	info, err := os.Stat(m.path(name))
 	kit.Must(m.t, err)
-	committed, err := m.db.RevisionTime(m.revision())
+	committed, err := (*core.DB)(m.db).RevisionTime(m.revision())
 	if err != nil || !info.ModTime().Equal(committed) {
 		m.t.Fatalf("%s has the time %v, and its commit %v, %v", name, info.ModTime(), committed, err)
 	}
@@ -279,7 +280,7 @@ func (m *statModel) merge(name string) {
 func (m *statModel) undo(name string) {
 	content := []byte(m.content(name))
 	m.write(name)
-	m.replace(name, content, func() error { return history.Undo(m.t.Context(), m.db, m.revision(), nil) })
+	m.replace(name, content, func() error { return kit.ErrorOf(history.TakeBack(m.t.Context(), m.db, m.revision(), nil)) })
 }
 
 func (m *statModel) restore(name string) {

@@ -16,6 +16,7 @@ import (
 	"github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/history/saves"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 // view is the tree that the mount's nodes show: the latest one, or that of a past revision.
@@ -150,7 +151,7 @@ func (v *view) statRemoved(who *identity) (meta, error) {
 }
 
 func (v *view) lastVersion(entity int64) (stardust.Version, error) {
-	versions, err := v.tree.History(entity)
+	versions, err := nodes.History(v.tree, entity)
 	if err != nil {
 		return stardust.Version{}, err
 	}
@@ -233,7 +234,7 @@ func (v *view) commitChange(request context.Context, entity int64, c *change) er
 	s.isBookkeeping = c.isBookkeeping
 	patch, err := c.patch()
 	if err == nil {
-		_, err = v.db.PatchContext(s.burstContext(s.ctx), entity, patch, 0)
+		_, err = nodes.Patch(v.db.Tree().WithContext(s.burstContext(s.ctx)), entity, patch, 0)
 	}
 	return err
 }

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/stardustdb/stardust/internal/db/core"
 )
 
 // changed returns a change time, which the kernel asks the mount for.
@@ -32,7 +34,7 @@ func TestAChangeTimeIsThatOfTheLastCommit(t *testing.T) {
 		{"d", "mkdir d; touch -d 2001-01-01 d"},
 	} {
 		f.sh(c.script)
-		want, err := f.db.RevisionTime(f.revision())
+		want, err := (*core.DB)(f.db).RevisionTime(f.revision())
 		if got := f.changed(c.name); err != nil || !got.Equal(want) {
 			t.Errorf("%s: %v, want %v, %v", c.script, got, want, err)
 		}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/stardustdb/stardust/internal/gateway/accounts"
 	"github.com/stardustdb/stardust/internal/gateway/server"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 func (w *world) must(err error) {
@@ -172,7 +173,7 @@ func TestAnUploadDoesNotOutliveItsToken(t *testing.T) {
 		resp, err := patient.RoundTrip(r)
 		w.must(err)
 		w.must(resp.Body.Close())
-		if _, err := w.db.Tree().Resolve("a"); err == nil || resp.StatusCode < 400 || len(w.people.Tokens()) > 0 {
+		if _, err := nodes.Resolve(w.db.Tree(), "a"); err == nil || resp.StatusCode < 400 || len(w.people.Tokens()) > 0 {
 			t.Fatalf("%s: %s, %v", path, resp.Status, err)
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/stardustdb/stardust/gateway/dbstore"
 	"github.com/stardustdb/stardust/internal/gateway/api"
 	"github.com/stardustdb/stardust/internal/gateway/webdav"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -60,7 +61,7 @@ func (p *pausable) transact(fn func(*stardust.Batch) error) {
 }
 
 func (p *pausable) record(path string) stardust.Record {
-	record, err := p.Tree().Resolve(path)
+	record, err := nodes.Resolve(p.Tree(), path)
 	if err != nil {
 		p.t.Error(err)
 	}

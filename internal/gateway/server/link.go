@@ -10,9 +10,11 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/gateway/accounts"
 	"github.com/stardustdb/stardust/internal/gateway/api"
 	"github.com/stardustdb/stardust/internal/gateway/grant"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 // serveLink serves a request under a share link: the web page and the API, read-only.
@@ -60,7 +62,7 @@ func (s *Site) KeepLinked() (stop func()) {
 		return func() {}
 	}
 	s.noteDatabase()
-	end, err := s.db.KeepNeeded("share link", s.revisionsNeededByLinks)
+	end, err := (*core.DB)(s.db).KeepNeeded("share link", s.revisionsNeededByLinks)
 	if err != nil { // the database is closed already
 		return func() {}
 	}
@@ -72,7 +74,7 @@ func (s *Site) KeepLinked() (stop func()) {
 
 // revisionsNeededByLinks returns the revisions that the stored links need. It runs before each forget, so
 // it sees the end of a link while the history still shows it.
-func (s *Site) revisionsNeededByLinks() (needs []stardust.Need) {
+func (s *Site) revisionsNeededByLinks() (needs []core.Need) {
 	s.options.Accounts.Refresh() // a link may have been made just now, by another process
 	links := slices.DeleteFunc(s.options.Accounts.Links(s.options.Now()), func(link accounts.Link) bool {
 		isOwn, _ := s.owns(&link)
@@ -82,12 +84,12 @@ func (s *Site) revisionsNeededByLinks() (needs []stardust.Need) {
 	for i, state := range s.linkStatesOf(links) {
 		switch link := &links[i]; {
 		case state.proof != 0: // keep the proof until the accounts file records the link's end
-			needs = append(needs, stardust.Need{Revision: state.proof, Until: link.Expires})
+			needs = append(needs, core.Need{Revision: state.proof, Until: link.Expires})
 			if state.source != 0 {
-				needs = append(needs, stardust.Need{Revision: state.source, Until: link.Expires})
+				needs = append(needs, core.Need{Revision: state.source, Until: link.Expires})
 			}
 		case link.At != 0 && !state.gone:
-			needs = append(needs, stardust.Need{Revision: link.At, Until: link.Expires})
+			needs = append(needs, core.Need{Revision: link.At, Until: link.Expires})
 		}
 	}
 	return needs
@@ -201,7 +203,7 @@ func (s *Site) sharedEntity(link *accounts.Link) (int64, error) {
 const noEntity = -1
 
 func entityAt(tree stardust.Tree, path string) (int64, error) {
-	record, err := tree.Resolve(path)
+	record, err := nodes.Resolve(tree, path)
 	if isAbsent(err) {
 		return noEntity, nil
 	}
@@ -233,11 +235,11 @@ func (l *linkRevisions) at(db *stardust.DB, made time.Time) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	revision, err := db.RevisionAt(made)
+	revision, err := (*core.DB)(db).RevisionAt(made)
 	if err != nil && !errors.Is(err, stardust.StatusNotFound) {
 		return 0, err
 	}
-	for later, err := range db.Transactions(revision + 1) { // later commits may have earlier times
+	for later, err := range db.Tree().Commits(revision + 1) { // later commits may have earlier times
 		if err != nil {
 			return 0, err
 		}

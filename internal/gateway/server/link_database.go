@@ -12,13 +12,13 @@ import (
 	"os"
 	"sync"
 
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/gateway/accounts"
-	"github.com/stardustdb/stardust/internal/inside"
 )
 
 // databaseID returns the ID that new links of the site get, and the one that the database had while it was empty.
 func (s *Site) databaseID() (id, former string, err error) {
-	lineage, file, err := inside.Of(s.db).Identities()
+	lineage, file, err := (*core.DB)(s.db).Identities()
 	return cmp.Or(lineage, file), file, err
 }
 

@@ -24,7 +24,9 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/gateway/accounts"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 // linkState says whether a share link still works, as far as the history shows.
@@ -195,7 +197,7 @@ func (s *Site) pinnedLinkState(link *accounts.Link, now *stardust.Snapshot, know
 
 // deletedSince reports whether a node that is gone was deleted after a link was made.
 func (s *Site) deletedSince(link *accounts.Link, entity int64) (bool, error) {
-	versions, err := s.db.Tree().History(entity)
+	versions, err := nodes.History(s.db.Tree(), entity)
 	if err != nil {
 		return false, err
 	}
@@ -216,7 +218,7 @@ func (s *Site) liveLinkState(link *accounts.Link, now *stardust.Snapshot, known 
 	if f.err != nil || f.stamp == known.stamp {
 		return f
 	}
-	past, err := now.Tree().PathHistory(0, link.Root)
+	past, err := nodes.HistoryOfPath(now.Tree(), 0, link.Root)
 	if isAbsent(err) {
 		return f
 	}
@@ -259,7 +261,7 @@ func newestRevisionOnPath(now *stardust.Snapshot, path string) (stamp int64, err
 
 // findRevisionWithoutTarget returns a kept revision in which the target of a share link to the latest revision
 // had left its path, or zero if there is none.
-func (s *Site) findRevisionWithoutTarget(link *accounts.Link, past stardust.PathHistory) (int64, error) {
+func (s *Site) findRevisionWithoutTarget(link *accounts.Link, past nodes.PathHistory) (int64, error) {
 	versions := past.Versions()
 	for i, v := range versions {
 		if link.Entity != 0 && v.Record.Entity != link.Entity {
@@ -282,7 +284,7 @@ func (s *Site) findRevisionWithoutTarget(link *accounts.Link, past stardust.Path
 // findRevisionWithOldContent returns a kept revision in which a shared file had the content of an earlier file at
 // its path, and a revision that has that earlier file. Both are zero if there is none. The link
 // must be one to the latest revision.
-func (s *Site) findRevisionWithOldContent(link *accounts.Link, past stardust.PathHistory) (proof, source int64, _ error) {
+func (s *Site) findRevisionWithOldContent(link *accounts.Link, past nodes.PathHistory) (proof, source int64, _ error) {
 	shared, err := s.sharedEntity(link)
 	if err != nil {
 		return 0, 0, err
@@ -303,13 +305,13 @@ func (s *Site) findRevisionWithOldContent(link *accounts.Link, past stardust.Pat
 }
 
 // staysAtPath reports whether a node stayed at its path from one version to the next.
-func staysAtPath(v, next stardust.PathVersion) bool {
+func staysAtPath(v, next nodes.PathVersion) bool {
 	return v.Until == next.Since && v.Record.Entity == next.Record.Entity
 }
 
 // absenceAfterLeaving returns a kept revision that lacks a link's target, or zero, given the version with which a node
 // left the link's path.
-func (s *Site) absenceAfterLeaving(link *accounts.Link, v stardust.PathVersion) (int64, error) {
+func (s *Site) absenceAfterLeaving(link *accounts.Link, v nodes.PathVersion) (int64, error) {
 	made, err := s.linkCreationRevision(link)
 	if err != nil || v.Until <= made {
 		return 0, err
@@ -323,8 +325,8 @@ func (s *Site) absenceAfterLeaving(link *accounts.Link, v stardust.PathVersion) 
 
 // absenceBeforeReturn returns a kept revision that lacks a link's target, or zero, given the version with which a node came
 // to the link's path. The version with which it had left may be forgotten.
-func (s *Site) absenceBeforeReturn(link *accounts.Link, v stardust.PathVersion) (int64, error) {
-	came, err := s.db.RevisionTime(v.Since)
+func (s *Site) absenceBeforeReturn(link *accounts.Link, v nodes.PathVersion) (int64, error) {
+	came, err := (*core.DB)(s.db).RevisionTime(v.Since)
 	if link.Revision == 0 && err == nil && !came.After(link.Made) {
 		return 0, nil // the usual case, for which linkCreationRevision need not read the log
 	}

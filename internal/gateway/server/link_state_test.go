@@ -18,14 +18,15 @@ import (
 	"github.com/stardustdb/stardust/history"
 	"github.com/stardustdb/stardust/internal/gateway/accounts"
 	"github.com/stardustdb/stardust/internal/gateway/server"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 func (w *world) move(from, to string) {
 	w.t.Helper()
-	node, err := w.db.Tree().Resolve(from)
+	node, err := nodes.Resolve(w.db.Tree(), from)
 	w.must(err)
 	directory, name := path.Split(to)
-	parent, err := w.db.Tree().Resolve(directory)
+	parent, err := nodes.Resolve(w.db.Tree(), directory)
 	w.must(err)
 	_, err = w.db.Tree().Move(node.Entity, parent.Entity, name, 0, true)
 	w.must(err)

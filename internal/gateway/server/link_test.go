@@ -138,8 +138,11 @@ func TestALinkToADirectoryHidesWhatLeftIt(t *testing.T) {
 	tree := w.db.Tree()
 	for name, remove := range map[string]func(stardust.Record) error{
 		"deleted": func(r stardust.Record) error { return tree.Remove(r.Entity, 0) },
-		"moved":   func(r stardust.Record) error { return tree.MoveInto(0, r.Entity) },
-		"nested":  func(r stardust.Record) error { return tree.RemoveAll(r.Parent) },
+		"moved": func(r stardust.Record) error {
+			_, err := tree.Move(r.Entity, 0, r.Name, 0, false)
+			return err
+		},
+		"nested": func(r stardust.Record) error { return tree.RemoveAll(r.Parent) },
 	} {
 		links := w.linksTo("public", 0)
 		file := w.put("public/in/"+name, "x")

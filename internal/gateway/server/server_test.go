@@ -17,6 +17,7 @@ import (
 	"github.com/stardustdb/stardust/client"
 	"github.com/stardustdb/stardust/internal/gateway/accounts"
 	"github.com/stardustdb/stardust/internal/gateway/server"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/logtest"
 )
 
@@ -150,7 +151,7 @@ func TestNobodyGetsInWithoutAPasswordOrToken(t *testing.T) {
 	w.want(403, "PUT", "/dav/x", "x", "user", "guest")
 	w.want(403, "GET", "/metrics", "", "user", "guest")
 	w.want(201, "PUT", "/v1/files/by-token", "x", "Authorization", "Bearer "+secret)
-	if _, err := w.db.Tree().Resolve("public/by-token"); err != nil {
+	if _, err := nodes.Resolve(w.db.Tree(), "public/by-token"); err != nil {
 		t.Errorf("the token wrote elsewhere: %v", err)
 	}
 	if err := w.people.RemoveToken("ci"); err != nil {
@@ -355,7 +356,7 @@ func TestABodyThatStallsEnds(t *testing.T) {
 	if answer, _ := io.ReadAll(conn); !strings.Contains(string(answer), "400 Bad Request") {
 		t.Errorf("the answer: %q", answer)
 	}
-	if _, err := w.db.Tree().Resolve("stalled"); err == nil {
+	if _, err := nodes.Resolve(w.db.Tree(), "stalled"); err == nil {
 		t.Error("half a file is there")
 	}
 }

@@ -40,7 +40,9 @@ func TestARootHasNoHistoryOfAnEarlierDirectoryOfItsName(t *testing.T) {
 	newcomer := w.bearer("newcomer", "home/intern")
 	old, kept := w.put("home/intern/review", "of the predecessor"), w.put("home/intern/handed", "review")
 	w.put("home/intern/handed", "handed on")
-	w.must(w.db.Tree().MoveInto(0, kept.Entity))
+	if _, err := w.db.Tree().Move(kept.Entity, 0, kept.Name, 0, false); err != nil {
+		t.Fatal(err)
+	}
 	w.must(w.db.Tree().RemoveAll(old.Parent))
 	refused := func() {
 		t.Helper()
@@ -52,7 +54,9 @@ func TestARootHasNoHistoryOfAnEarlierDirectoryOfItsName(t *testing.T) {
 	}
 	refused()
 	own := w.put("home/intern/own", "1")
-	w.must(w.db.Tree().MoveInto(own.Parent, kept.Entity))
+	if _, err := w.db.Tree().Move(kept.Entity, own.Parent, kept.Name, 0, false); err != nil {
+		t.Fatal(err)
+	}
 	w.must(w.db.Tree().Remove(own.Entity, 0))
 	refused()
 	w.want(200, "GET", fmt.Sprint("/v1/files/own?at=", own.Revision), "", as, newcomer)

@@ -18,8 +18,10 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/gateway/accounts"
 	"github.com/stardustdb/stardust/internal/gateway/server"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
@@ -70,7 +72,7 @@ func TestThePageKnowsBackups(t *testing.T) {
 		}
 		put(t.Context(), "latest.jpg", "pictures/star.png")
 		for _, text := range []string{"old", "good", "spoiled"} {
-			kit.Must(t, db.Run(t.Context(), &stardust.RunOptions{Command: "import", Host: "laptop", Destinations: []string{"/backup"}}, func(run context.Context) error {
+			kit.Must(t, (*core.DB)(db).Run(t.Context(), &core.RunOptions{Command: "import", Host: "laptop", Destinations: []string{"/backup"}}, func(run context.Context) error {
 				put(run, "backup/a.txt", text)
 				put(t.Context(), "other.txt", text)
 				put(run, "backup/b.txt", text)
@@ -78,11 +80,11 @@ func TestThePageKnowsBackups(t *testing.T) {
 				if text != "spoiled" {
 					return nil
 				}
-				_, err := db.Tree().Import(run, embed.FS{}, 0, &stardust.ImportOptions{Message: "after the upgrade", EndsRun: true})
+				_, err := db.Tree().Import(run, embed.FS{}, "/", &stardust.ImportOptions{Message: "after the upgrade", EndsRun: true})
 				return err
 			}))
 		}
-		runs, err := db.FinishedRuns()
+		runs, err := (*core.DB)(db).FinishedRuns()
 		kit.Must(t, err)
 		kit.Must(t, db.SetTag(t.Context(), "last-night", runs[1].Revision))
 		return new(server.Options), nil
@@ -110,7 +112,7 @@ func TestAMillionEntriesAreShown(t *testing.T) {
 // in turn, or directories if there are none.
 func makeLarge(t *testing.T, tree stardust.Tree, name string, n int, format string, contents []stardust.Digest) {
 	t.Helper()
-	directory, _, err := tree.MakeDirectories(name)
+	directory, _, err := nodes.MakeDirectories(tree, name)
 	for i := 0; i < n && err == nil; {
 		nodes := make([]stardust.NewNode, min(4000, n-i))
 		for j := range nodes {
@@ -132,8 +134,8 @@ func TestALargeFolderIsSortedAndSelected(t *testing.T) {
 	need.NoRace(t)
 	t.Parallel()
 	drive(t, "large.mjs", func(db *stardust.DB, _ string) (*server.Options, []string) {
-		small, errSmall := db.Tree().Resolve("readme.txt")
-		larger, errLarger := db.Tree().Resolve("notes.md")
+		small, errSmall := nodes.Resolve(db.Tree(), "readme.txt")
+		larger, errLarger := nodes.Resolve(db.Tree(), "notes.md")
 		if err := errors.Join(errSmall, errLarger); err != nil {
 			t.Fatal(err)
 		}
@@ -239,7 +241,7 @@ func TestThePageIsForThoseWhoMay(t *testing.T) {
 			t.Fatal(err)
 		}
 		const password = "correct horse"
-		old, err := db.Tree().Resolve("docs/guide.md")
+		old, err := nodes.Resolve(db.Tree(), "docs/guide.md")
 		if err != nil {
 			t.Fatal(err)
 		}

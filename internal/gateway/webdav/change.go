@@ -16,6 +16,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/status"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 var errIfFails = errors.New("the header If does not hold: the lock has ended, or the file has changed")
@@ -31,7 +32,7 @@ func (f *fileSystem) href(lockPath string) string {
 
 // exists reports whether there is a node at a lock path. In doubt it reports true.
 func (f *fileSystem) exists(lockPath string) bool {
-	_, err := f.tree.Resolve(lockPath)
+	_, err := nodes.Resolve(f.tree, lockPath)
 	return !errors.Is(err, stardust.StatusNotFound) && !errors.Is(err, stardust.StatusInvalidArgument)
 }
 
@@ -72,7 +73,7 @@ func (f *fileSystem) plannedChange(r *http.Request, name, destination string) (*
 	holds := func(look lookupFunc) bool {
 		return slices.ContainsFunc(lists, func(list ifList) bool { return f.ifListHolds(list, name, c, held, look) })
 	}
-	if !holds(f.tree.Resolve) {
+	if !holds(resolverOf(f.tree)) {
 		return c, errIfFails
 	}
 	f.conditions = append(f.conditions, holds)
@@ -164,7 +165,7 @@ func (f *fileSystem) pinSource(name string) (unpin func(), _ error) {
 		return nil, err
 	}
 	f.source = now.Tree().WithContext(f.ctx)
-	top, _ := f.source.Resolve(f.grant.Path(name)) // the copy meets the same error
+	top, _ := nodes.Resolve(f.source, f.grant.Path(name)) // the copy meets the same error
 	if top.Kind != stardust.KindDirectory {
 		return func() {}, nil
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/internal/gateway/webdav"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 func (w *world) revision() int64 {
@@ -19,7 +20,7 @@ func (w *world) revision() int64 {
 func TestAChangeCanDependOnTagAndTime(t *testing.T) {
 	w := run(t, nil, nil)
 	w.want(201, "PUT", "/f", "first", "X-OC-Mtime", "1000000000") // in 2001
-	record, err := w.db.Tree().Resolve("f")
+	record, err := nodes.Resolve(w.db.Tree(), "f")
 	if err != nil {
 		t.Fatal(err)
 	}

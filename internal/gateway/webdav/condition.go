@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 // lookupFunc returns the node at a path of the database.
@@ -87,7 +88,7 @@ func (f *fileSystem) addPreconditions(r *http.Request, name string) error {
 		modified := dated && (record.Revision != first.Revision || record.Entity != first.Entity)
 		return !modified && (match == "" || listsETag(match, record)) && !listsETag(none, record)
 	}
-	if !holds(f.tree.Resolve) {
+	if !holds(resolverOf(f.tree)) {
 		return errPrecondition
 	}
 	f.conditions = append(f.conditions, holds)
@@ -175,4 +176,9 @@ func (p *ifParser) consumeBracketed(opening, closing string) (string, bool) {
 	}
 	p.rest = rest
 	return text, true
+}
+
+// resolverOf returns the function by which a condition finds the node at a path of a tree.
+func resolverOf(tree stardust.Tree) func(path string) (stardust.Record, error) {
+	return func(path string) (stardust.Record, error) { return nodes.Resolve(tree, path) }
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 // A directory is never copied endlessly into itself, nor removed to make way for one of its
@@ -114,11 +115,11 @@ func TestCopiedDirectoriesKeepTheirPermissions(t *testing.T) {
 	}
 	w.want(http.StatusCreated, "COPY", "/a", "", "Destination", w.base+"/b")
 	for path, want := range map[string]fs.FileMode{"b": 0o750, "b/inner": 0o700} {
-		record, err := tree.Resolve(path)
+		record, err := nodes.Resolve(tree, path)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if kept, err := tree.FileAttributes(record.Entity); err != nil || kept.Mode != want {
+		if kept, err := nodes.FileAttributes(tree, record.Entity); err != nil || kept.Mode != want {
 			t.Errorf("%s has mode %v, want %v: %v", path, kept.Mode, want, err)
 		}
 	}

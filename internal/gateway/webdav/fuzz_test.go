@@ -11,6 +11,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/gateway/grant"
 	"github.com/stardustdb/stardust/internal/gateway/webdav"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 // call passes a handler one header as it is, even if no client would send it.
@@ -37,7 +38,7 @@ func FuzzDestination(f *testing.F) {
 		if call(h, httptest.NewRequestWithContext(ctx, "COPY", "/dav/a/b", nil), "Destination", destination) == http.StatusInternalServerError {
 			t.Errorf("%q blames the server", destination)
 		}
-		if now, err := db.Tree().Resolve("home/a/b/f"); err != nil || now.Revision != source.Revision {
+		if now, err := nodes.Resolve(db.Tree(), "home/a/b/f"); err != nil || now.Revision != source.Revision {
 			t.Errorf("%q changed the source: %+v, %v", destination, now, err)
 		}
 		for record, err := range db.Tree().Children(0) {

@@ -16,6 +16,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/gateway/grant"
 	"github.com/stardustdb/stardust/internal/gateway/webdav"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 type world struct {
@@ -81,7 +82,7 @@ func (w *world) want(status int, method, path, body string, header ...string) st
 func TestConditionsKeepWhatOthersWrote(t *testing.T) {
 	w := run(t, nil, nil)
 	tag := func() string {
-		record, err := w.db.Tree().Resolve("f")
+		record, err := nodes.Resolve(w.db.Tree(), "f")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -108,7 +109,7 @@ func TestConditionsKeepWhatOthersWrote(t *testing.T) {
 func TestAConditionHoldsUntilTheBodyHasCome(t *testing.T) {
 	w := run(t, nil, nil)
 	w.want(201, "PUT", "/f", "first")
-	record, err := w.db.Tree().Resolve("f")
+	record, err := nodes.Resolve(w.db.Tree(), "f")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -179,12 +180,12 @@ func TestFilesAreWrittenReadMovedAndRemoved(t *testing.T) {
 func TestARenameThatOnlyChangesCaseKeepsTheFile(t *testing.T) {
 	w := run(t, nil, nil)
 	w.want(201, "PUT", "/File.txt", "content")
-	before, err := w.db.Tree().Resolve("File.txt")
+	before, err := nodes.Resolve(w.db.Tree(), "File.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
 	w.want(201, "MOVE", "/File.txt", "", "Destination", w.base+"/file.TXT")
-	after, err := w.db.Tree().Resolve("file.TXT")
+	after, err := nodes.Resolve(w.db.Tree(), "file.TXT")
 	if err != nil || after.Entity != before.Entity || after.Digest != before.Digest {
 		t.Errorf("%+v, %v", after, err)
 	}
@@ -201,7 +202,7 @@ func TestAMoveOverAFileIsOneCommit(t *testing.T) {
 	}
 	w.want(204, "MOVE", "/new", "", "Destination", w.base+"/old")
 	commits := 0
-	for _, err := range w.db.Transactions(before.LastRevision + 1) {
+	for _, err := range w.db.Tree().Commits(before.LastRevision + 1) {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -227,7 +228,7 @@ func TestADirectoryGoesInOneCommit(t *testing.T) {
 	w.want(201, "MOVE", "/d", "", "Destination", w.base+"/moved")
 	w.want(204, "DELETE", "/moved", "")
 	commits := 0
-	for _, err := range w.db.Transactions(before.LastRevision + 1) {
+	for _, err := range w.db.Tree().Commits(before.LastRevision + 1) {
 		if err != nil {
 			t.Fatal(err)
 		}

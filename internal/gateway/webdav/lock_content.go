@@ -35,7 +35,7 @@ func (f *fileSystem) requireLockedContent(r *http.Request, c *pendingChange) err
 			// A client that names the present entity tag has read the file again.
 			return etagOf(record) == cmp.Or(f.handler.locks.knownETag(one.Token), one.ETag) || strings.Contains(named, etagOf(record))
 		}
-		if !holds(f.tree.Resolve) {
+		if !holds(resolverOf(f.tree)) {
 			return errChangedUnderLock
 		}
 		f.conditions = append(f.conditions, holds)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stardustdb/stardust/internal/gateway/grant"
 	"github.com/stardustdb/stardust/internal/gateway/webdav"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 const lockBody = `<lockinfo xmlns="DAV:"><lockscope><exclusive/></lockscope><locktype><write/></locktype><owner>ann</owner></lockinfo>`
@@ -147,7 +148,7 @@ func TestALockEndsWithItsFile(t *testing.T) {
 	}
 	w.want(204, "PUT", "/a", "x")
 	w.opened("/b")
-	record, err := w.db.Tree().Resolve("b")
+	record, err := nodes.Resolve(w.db.Tree(), "b")
 	if err == nil {
 		err = w.db.Tree().Remove(record.Entity, 0)
 	}

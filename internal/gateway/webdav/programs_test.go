@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -60,11 +61,11 @@ func TestRcloneKeepsADirectory(t *testing.T) {
 		t.Errorf("listed:\n%s", listed)
 	}
 	program(t, "", rclone, "moveto", remote+"kept/sub", remote+"kept/moved")
-	if got, err := w.db.Tree().Resolve("kept/moved/deep/c"); err != nil || got.Size != 0 {
+	if got, err := nodes.Resolve(w.db.Tree(), "kept/moved/deep/c"); err != nil || got.Size != 0 {
 		t.Errorf("moved: %+v, %v", got, err)
 	}
 	program(t, "", rclone, "purge", remote+"kept")
-	if _, err := w.db.Tree().Resolve("kept"); err == nil {
+	if _, err := nodes.Resolve(w.db.Tree(), "kept"); err == nil {
 		t.Error("it is still there")
 	}
 }
@@ -88,10 +89,10 @@ func TestCadaverWorks(t *testing.T) {
 	if got, err := os.ReadFile(back); err != nil || string(got) != "by cadaver" {
 		t.Errorf("what came back: %q, %v", got, err)
 	}
-	if got, err := w.db.Tree().Resolve("d/three.txt"); err != nil || got.Size != 10 {
+	if got, err := nodes.Resolve(w.db.Tree(), "d/three.txt"); err != nil || got.Size != 10 {
 		t.Errorf("moved: %+v, %v", got, err)
 	}
-	if _, err := w.db.Tree().Resolve("d/one.txt"); err == nil {
+	if _, err := nodes.Resolve(w.db.Tree(), "d/one.txt"); err == nil {
 		t.Error("what was deleted is there")
 	}
 }
@@ -122,7 +123,7 @@ func TestDavfsMountsADatabase(t *testing.T) {
 		return program(t, "", "sh", "-euc", "cd "+on+"; "+script)
 	}
 	while("mkdir -p d/e; echo hello >d/a.txt; cat d/a.txt; mv d/a.txt d/A.txt; echo gone >gone; rm gone; head -c 300000 /dev/zero >'d/e/ü b'")
-	if got, err := w.db.Tree().Resolve("d/e/ü b"); err != nil || got.Size != 300_000 {
+	if got, err := nodes.Resolve(w.db.Tree(), "d/e/ü b"); err != nil || got.Size != 300_000 {
 		t.Errorf("written: %+v, %v", got, err)
 	}
 	// Avoid listing: davfs2 1.6 cannot list on Linux 7 with any server.

@@ -15,6 +15,9 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/attributes"
+	"github.com/stardustdb/stardust/internal/base/dust"
+	"github.com/stardustdb/stardust/internal/documents"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 // attributeProperties is the name of the attribute that stores the properties that clients define: members
@@ -65,12 +68,12 @@ func (f *fileSystem) properties(record stardust.Record) (map[xml.Name]webdav.Pro
 	if record.Entity == 0 {
 		return nil, nil
 	}
-	document, err := f.tree.Attributes(record.Entity)
+	document, err := nodes.Attributes(f.tree, record.Entity)
 	if err != nil {
 		return nil, f.pathError("properties", record.Name, err)
 	}
 	defer func() { _ = document.Close() }() // this Close cannot fail
-	all, err := document.Root()
+	all, err := documents.Root(document)
 	if err != nil {
 		return nil, f.pathError("properties", record.Name, err)
 	}
@@ -79,7 +82,7 @@ func (f *fileSystem) properties(record stardust.Record) (map[xml.Name]webdav.Pro
 		return nil, nil
 	}
 	var kept map[string]property
-	if text, err := value.MarshalJSON(); err != nil || json.Unmarshal(text, &kept) != nil {
+	if json.Unmarshal(dust.AppendJSON(nil, value), &kept) != nil {
 		return nil, nil // the attribute has a form that WebDAV did not write
 	}
 	properties := make(map[xml.Name]webdav.Property, len(kept))
@@ -155,7 +158,7 @@ func (f *fileSystem) mergeAttributes(name string, members any) error {
 		return err
 	}
 	defer func() { _ = patch.Close() }() // this Close cannot fail
-	_, err = f.commit(func(b *stardust.Batch) error { return b.Patch(f.grant.Path(trimSlashes(name)), patch, 0) })
+	_, err = f.commit(func(b *stardust.Batch) error { return b.Patch(f.grant.Path(trimSlashes(name)), patch, nil) })
 	return err
 }
 
@@ -214,7 +217,7 @@ func (f *fileSystem) attributesWithTime(name string) (*stardust.FileAttributes, 
 	var old stardust.FileAttributes
 	record, err := f.resolve(name)
 	if err == nil {
-		if old, err = f.tree.FileAttributes(record.Entity); err != nil {
+		if old, err = nodes.FileAttributes(f.tree, record.Entity); err != nil {
 			return nil, err
 		}
 	} // the put finds any other error again

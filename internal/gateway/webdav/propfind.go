@@ -15,6 +15,7 @@ import (
 	"golang.org/x/net/webdav"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 // propfind is the request body of a PROPFIND (RFC 4918, section 9.1).
@@ -110,11 +111,11 @@ func (l *propfindWriter) run(name string, depth int) (err error) {
 		}
 		l.tree = now.Tree().WithContext(l.ctx)
 	}
-	var top stardust.Described
+	var top nodes.Described
 	if top.Record, err = l.resolve(name); err != nil {
 		return err
 	}
-	if top.File, err = l.tree.FileAttributes(top.Entity); err != nil {
+	if top.File, err = nodes.FileAttributes(l.tree, top.Entity); err != nil {
 		return err
 	}
 	if trimSlashes(name) == "" {
@@ -127,7 +128,7 @@ func (l *propfindWriter) run(name string, depth int) (err error) {
 }
 
 // walk describes a node, and what is beneath it down to a depth.
-func (l *propfindWriter) walk(href string, node *stardust.Described, depth int) error {
+func (l *propfindWriter) walk(href string, node *nodes.Described, depth int) error {
 	directory := node.Kind == stardust.KindDirectory
 	if directory && href != "/" {
 		href += "/"
@@ -135,7 +136,7 @@ func (l *propfindWriter) walk(href string, node *stardust.Described, depth int) 
 	if err := l.describe(href, node); err != nil || !directory || depth == 0 {
 		return err
 	}
-	for child, err := range l.tree.DescribedChildren(node.Entity) {
+	for child, err := range nodes.DescribedChildren(l.tree, node.Entity) {
 		if err == nil {
 			err = l.walk(href+child.Name, &child, depth-1)
 		}
@@ -147,7 +148,7 @@ func (l *propfindWriter) walk(href string, node *stardust.Described, depth int) 
 }
 
 // describe adds the requested properties of one node to the answer.
-func (l *propfindWriter) describe(href string, node *stardust.Described) error {
+func (l *propfindWriter) describe(href string, node *nodes.Described) error {
 	modified, err := l.modifiedAt(node)
 	if err != nil {
 		return err

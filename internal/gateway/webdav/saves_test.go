@@ -20,7 +20,7 @@ func (w *world) putLabeled(t *testing.T, path, labels string) {
 func (w *world) wantLabels(t *testing.T, path, want string) {
 	t.Helper()
 	var all attributes.Set
-	document, err := w.db.Tree().PathAttributes(path)
+	document, err := w.db.Tree().Attributes(path)
 	kit.Must(t, err)
 	kit.Must(t, document.Decode(&all))
 	got := string(all.Explicit().JSON())

@@ -6,17 +6,18 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 // kept returns a file's attributes, and how many versions it has.
 func (w *world) kept(path string) (stardust.FileAttributes, int) {
 	w.t.Helper()
-	record, err := w.db.Tree().Resolve(path)
+	record, err := nodes.Resolve(w.db.Tree(), path)
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	versions, _ := w.db.Tree().History(record.Entity)
-	file, _ := w.db.Tree().FileAttributes(record.Entity)
+	versions, _ := nodes.History(w.db.Tree(), record.Entity)
+	file, _ := nodes.FileAttributes(w.db.Tree(), record.Entity)
 	return file, len(versions)
 }
 

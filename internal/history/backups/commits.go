@@ -78,7 +78,7 @@ func (s *Commit) Supersedes(earlier *Commit) bool {
 
 // commitOf describes transaction t of db. A commit that is not part of a run gets a run of its own, with an id
 // that every replica derives identically.
-func commitOf(db *stardust.DB, t *stardust.Transaction) (*Commit, error) {
+func commitOf(db *stardust.DB, t *stardust.Commit) (*Commit, error) {
 	s := &Commit{DB: db, Revision: t.ID, runStart: t.ID, visibleRevision: t.ID, Time: t.Time}
 	var adds, edits, endsRepair bool
 	for _, f := range t.Facts {
@@ -125,7 +125,7 @@ func decode(value *stardust.Document, into any) error {
 func ListCommits(ctx context.Context, db *stardust.DB, after int64, onCommit func(*Commit)) (all []*Commit, _ error) {
 	runs := make(map[string]*Commit)
 	var unshown []*Commit
-	for t, err := range db.Transactions(after + 1) {
+	for t, err := range db.Tree().Commits(after + 1) {
 		if err := cmp.Or(err, ctx.Err()); err != nil {
 			return nil, err
 		}

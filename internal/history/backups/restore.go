@@ -9,6 +9,8 @@ import (
 
 	"github.com/stardustdb/stardust/internal/base/ignore"
 	"github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/db/core"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 // backupRestore holds the state for restoring one backup of the source: an import into a directory, or a put of files.
@@ -187,7 +189,7 @@ func (b *backupRestore) mayLackDueToPurge(at string) (bool, error) {
 		at = path.Dir(at)
 	}
 	directory, errFind := b.rootAfter.Find(path.Dir(at))
-	purge, err := b.Source.LastPurge()
+	purge, err := (*core.DB)(b.Source).LastPurge()
 	return directory.isDirectory() && purge > b.commit.Revision, cmp.Or(errFind, err)
 }
 
@@ -286,7 +288,7 @@ func (r *Restorer) wroteTo(ctx context.Context, s *Commit, at string) (bool, err
 	if err != nil {
 		return false, err
 	}
-	for _, err := range after.tree.Compare(before.tree, at) {
+	for _, err := range nodes.Compare(after.tree, before.tree, at) {
 		return err == nil, ignoreAbsent(err)
 	}
 	return false, nil

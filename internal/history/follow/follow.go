@@ -20,6 +20,7 @@ import (
 	"github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/history/reads"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
@@ -30,17 +31,17 @@ type Follower struct {
 	db  *stardust.DB
 	now stardust.Tree
 
-	swapped       map[int64]int64                       // a cache of SuccessorInSwap
-	newParents    map[int64]map[string][]int64          // a cache of newParentsOf, by revision
-	annotations   map[int64]map[string]bool             // a cache of HasAnnotation, by revision
-	firstVersions map[reads.Slot][]stardust.PathVersion // a cache of arrivals
+	swapped       map[int64]int64                    // a cache of SuccessorInSwap
+	newParents    map[int64]map[string][]int64       // a cache of newParentsOf, by revision
+	annotations   map[int64]map[string]bool          // a cache of HasAnnotation, by revision
+	firstVersions map[reads.Slot][]nodes.PathVersion // a cache of arrivals
 }
 
 // New returns a Follower to the tree now. Only one goroutine may use it.
 func New(ctx context.Context, db *stardust.DB, now stardust.Tree) Follower {
 	return Follower{
 		ctx: ctx, db: db, now: now, newParents: make(map[int64]map[string][]int64),
-		swapped: make(map[int64]int64), annotations: make(map[int64]map[string]bool), firstVersions: make(map[reads.Slot][]stardust.PathVersion),
+		swapped: make(map[int64]int64), annotations: make(map[int64]map[string]bool), firstVersions: make(map[reads.Slot][]nodes.PathVersion),
 	}
 }
 
@@ -86,7 +87,7 @@ func (f *Follower) Successor(entity, since int64) int64 {
 			continue
 		}
 		later := f.nodesArrivedAt(v.Parent, v.Name, v.Until)
-		left := stardust.PathVersion{Record: v.Record, Until: v.Until, Removed: v.Removed}
+		left := nodes.PathVersion{Record: v.Record, Until: v.Until, Removed: v.Removed}
 		check := NewSaveCheck(f.db, f.now)
 		isSave := len(later) > 0 && check.IsSave(left, later[0], since)
 		f.Fail(check.Err)
@@ -101,7 +102,7 @@ func (f *Follower) Successor(entity, since int64) int64 {
 
 // versionsOf returns the versions of a node, or nil if all are forgotten or purged.
 func (f *Follower) versionsOf(entity int64) []stardust.Version {
-	versions, err := f.now.History(entity)
+	versions, err := nodes.History(f.now, entity)
 	if !errors.Is(err, stardust.StatusNotFound) {
 		f.Fail(err)
 	}
@@ -109,17 +110,17 @@ func (f *Follower) versionsOf(entity int64) []stardust.Version {
 }
 
 // nodesArrivedAt returns the first version of each node that has come to a path beneath a directory, from a revision on.
-func (f *Follower) nodesArrivedAt(directory int64, path string, from int64) []stardust.PathVersion {
+func (f *Follower) nodesArrivedAt(directory int64, path string, from int64) []nodes.PathVersion {
 	all, isKnown := f.firstVersions[reads.Slot{Parent: directory, Name: path}]
 	if !isKnown {
-		past, err := f.now.PathHistory(directory, path)
+		past, err := nodes.HistoryOfPath(f.now, directory, path)
 		f.Fail(err)
 		for _, stay := range SplitIntoStays(past.Versions()) {
 			all = append(all, stay[0])
 		}
 		f.firstVersions[reads.Slot{Parent: directory, Name: path}] = all
 	}
-	first, _ := slices.BinarySearchFunc(all, from, func(v stardust.PathVersion, revision int64) int { return cmp.Compare(v.Since, revision) })
+	first, _ := slices.BinarySearchFunc(all, from, func(v nodes.PathVersion, revision int64) int { return cmp.Compare(v.Since, revision) })
 	return all[first:]
 }
 
@@ -142,7 +143,7 @@ func (f *Follower) successorAfterRemoval(versions []stardust.Version) int64 {
 
 // hasInheritedAttributes reports whether a gateway has given a node the attributes of a removed one. A gateway knows of more saves than
 // the versions show.
-func (f *Follower) hasInheritedAttributes(came *stardust.PathVersion, old *stardust.Version) bool {
+func (f *Follower) hasInheritedAttributes(came *nodes.PathVersion, old *stardust.Version) bool {
 	if came.Record.Entity <= old.Entity {
 		return false
 	}
@@ -150,7 +151,7 @@ func (f *Follower) hasInheritedAttributes(came *stardust.PathVersion, old *stard
 	if len(inherited) == 0 || !inherited.Equal(f.ExplicitAttributesOf(&old.Record)) {
 		return false
 	}
-	own, err := reads.Written(f.tree(f.db.KeptBefore(came.Since)).Attributes(came.Record.Entity))
+	own, err := reads.Written(nodes.Attributes(f.tree(f.db.KeptBefore(came.Since)), came.Record.Entity))
 	if !f.Succeeded(err) { // any other writer may have chosen the same attributes for a new file
 		return f.HasAnnotation(came.Since, catalog.AttributeBurst)
 	}
@@ -214,7 +215,7 @@ func (f *Follower) endOfChain(s *swap, vacated *stardust.Record, assumed int64) 
 // newParentsOf returns the directories that a commit has made, and into which it has moved a node under a name.
 func (f *Follower) newParentsOf(s *swap, name string) []int64 {
 	if f.newParents[s.revision] == nil {
-		t, err := reads.TransactionAt(f.db, s.revision)
+		t, err := reads.CommitAt(f.db, s.revision)
 		f.Fail(err)
 		byName := make(map[string][]int64)
 		for _, fact := range t.Facts {
@@ -253,7 +254,7 @@ func (f *Follower) isRecreatedBySwap(old, made *stardust.Record, before, after s
 // HasAnnotation reports whether a commit has written an attribute of the root.
 func (f *Follower) HasAnnotation(revision int64, name string) bool {
 	if f.annotations[revision] == nil {
-		t, err := reads.TransactionAt(f.db, revision)
+		t, err := reads.CommitAt(f.db, revision)
 		f.Fail(err)
 		f.annotations[revision] = make(map[string]bool)
 		for _, fact := range t.Facts {
@@ -276,7 +277,7 @@ func (f *Follower) AreAlike(a, b *stardust.Record) bool {
 
 // ExplicitAttributesOf returns the explicit attributes of a node's version.
 func (f *Follower) ExplicitAttributesOf(version *stardust.Record) attributes.Set {
-	return f.Attributes(f.tree(f.db.KeptFrom(version.Revision)).Attributes(version.Entity)).Explicit()
+	return f.Attributes(nodes.Attributes(f.tree(f.db.KeptFrom(version.Revision)), version.Entity)).Explicit()
 }
 
 // SameKindAndContent reports whether two nodes have the same kind and content.

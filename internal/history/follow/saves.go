@@ -8,13 +8,14 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/history/reads"
 	"github.com/stardustdb/stardust/internal/history/saves"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 // Stay is the versions of one node from its arrival at a path until it left. It is not empty.
-type Stay []stardust.PathVersion
+type Stay []nodes.PathVersion
 
 // SplitIntoStays divides the versions of a path among the nodes that came and went.
-func SplitIntoStays(versions []stardust.PathVersion) []Stay {
+func SplitIntoStays(versions []nodes.PathVersion) []Stay {
 	var all []Stay
 	start := 0
 	for i, v := range versions {
@@ -46,8 +47,8 @@ func (c *SaveCheck) CommitTime(revision int64) time.Time {
 	return at
 }
 
-func (c *SaveCheck) versions(of stardust.PathVersion) []stardust.Version {
-	own, err := c.tree.History(of.Record.Entity)
+func (c *SaveCheck) versions(of nodes.PathVersion) []stardust.Version {
+	own, err := nodes.History(c.tree, of.Record.Entity)
 	c.Fail(err)
 	return own
 }
@@ -60,7 +61,7 @@ func (c *SaveCheck) areCloseInTime(a, b int64) bool {
 }
 
 // WasRenamedInDirectory reports whether a node left its path for another name in the same directory.
-func (c *SaveCheck) WasRenamedInDirectory(left stardust.PathVersion) bool {
+func (c *SaveCheck) WasRenamedInDirectory(left nodes.PathVersion) bool {
 	return slices.ContainsFunc(c.versions(left), func(v stardust.Version) bool {
 		return v.Revision == left.Until && v.Parent == left.Record.Parent
 	})
@@ -68,7 +69,7 @@ func (c *SaveCheck) WasRenamedInDirectory(left stardust.PathVersion) bool {
 
 // IsSave reports whether a node that came to a path is a save of the one that left it. The new node must have been made
 // after a revision.
-func (c *SaveCheck) IsSave(left, came stardust.PathVersion, after int64) bool {
+func (c *SaveCheck) IsSave(left, came nodes.PathVersion, after int64) bool {
 	// Entities and revisions come from one sequence.
 	isYounger := came.Record.Entity > max(after, left.Record.Entity)
 	if !isYounger || isDirectory(came) || came.Record.Parent != left.Record.Parent || !c.isJustWritten(came) {
@@ -88,7 +89,7 @@ func (c *SaveCheck) IsSave(left, came stardust.PathVersion, after int64) bool {
 
 // isJustWritten reports whether a node looks like an editor's temporary file: it got its only content
 // shortly before it came to a path.
-func (c *SaveCheck) isJustWritten(came stardust.PathVersion) bool {
+func (c *SaveCheck) isJustWritten(came nodes.PathVersion) bool {
 	_, err := c.db.AsOf(came.Since - 1)
 	if errors.Is(err, stardust.StatusNotFound) { // the node's earlier path is forgotten
 		return false
@@ -101,7 +102,7 @@ func (c *SaveCheck) isJustWritten(came stardust.PathVersion) bool {
 
 // IsSameFile reports whether the node that came to a path continues the file that had left it: it is the same node, a
 // save, or that file as it was restored by the revision until.
-func (c *SaveCheck) IsSameFile(left, came stardust.PathVersion, until int64) bool {
+func (c *SaveCheck) IsSameFile(left, came nodes.PathVersion, until int64) bool {
 	if isDirectory(left) || isDirectory(came) {
 		return false
 	}
@@ -109,4 +110,4 @@ func (c *SaveCheck) IsSameFile(left, came stardust.PathVersion, until int64) boo
 	return left.Record.Entity == came.Record.Entity || isRestored || c.IsSave(left, came, 0)
 }
 
-func isDirectory(v stardust.PathVersion) bool { return v.Record.Kind == stardust.KindDirectory }
+func isDirectory(v nodes.PathVersion) bool { return v.Record.Kind == stardust.KindDirectory }

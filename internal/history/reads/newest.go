@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/inside"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 const (
@@ -15,20 +15,20 @@ const (
 	MoreVersions = 16
 )
 
-// NewestAt is [stardust.Tree.PathHistory] with only so many of the newest versions of each path.
-func NewestAt(tree stardust.Tree, directory int64, path string, newest int) (stardust.PathHistory, error) {
-	top, err := tree.PathHistory(directory, "")
+// NewestAt is [nodes.HistoryOfPath] with only so many of the newest versions of each path.
+func NewestAt(tree stardust.Tree, directory int64, path string, newest int) (nodes.PathHistory, error) {
+	top, err := nodes.HistoryOfPath(tree, directory, "")
 	if err != nil {
 		return top, err
 	}
-	return inside.Of(top).NewestBeneath(newest).Resolve(path)
+	return top.NewestBeneath(newest).Resolve(path)
 }
 
 // Backward yields all versions of a path, the newest first. If the history has only the newest ones, it reads further
 // versions when they are asked for.
-func Backward(h stardust.PathHistory) iter.Seq2[stardust.PathVersion, error] {
-	return func(yield func(stardust.PathVersion, error) bool) {
-		h, last := h, stardust.PathVersion{}
+func Backward(h nodes.PathHistory) iter.Seq2[nodes.PathVersion, error] {
+	return func(yield func(nodes.PathVersion, error) bool) {
+		h, last := h, nodes.PathVersion{}
 		for {
 			versions := h.Versions()
 			for _, v := range slices.Backward(versions) {
@@ -40,13 +40,13 @@ func Backward(h stardust.PathHistory) iter.Seq2[stardust.PathVersion, error] {
 					return
 				}
 			}
-			if !inside.Of(h).MayLackVersions() {
+			if !h.MayLackVersions() {
 				return
 			}
 			var err error
-			h, err = inside.Of(h).Newest(len(versions) * MoreVersions)
+			h, err = h.Newest(len(versions) * MoreVersions)
 			if err != nil {
-				yield(stardust.PathVersion{}, err)
+				yield(nodes.PathVersion{}, err)
 				return
 			}
 		}

@@ -3,6 +3,7 @@ package reads
 import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/attributes"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 // State is a node with its attributes. It is zero where there is no node.
@@ -16,7 +17,7 @@ func (k *Keeper) StateToCopy(tree stardust.Tree, node *stardust.Record) State {
 	if node == nil {
 		return State{}
 	}
-	return State{node, k.Attributes(tree.AttributesToCopy(node.Entity, false))}
+	return State{node, k.Attributes(nodes.AttributesToCopy(tree, node.Entity, false))}
 }
 
 // Content returns a value that identifies the node's content. A symbolic link differs from a file with the same bytes.

@@ -13,6 +13,7 @@ import (
 	"github.com/stardustdb/stardust/internal/db/commit"
 	"github.com/stardustdb/stardust/internal/history/backups"
 	"github.com/stardustdb/stardust/internal/history/reads"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 	"github.com/stardustdb/stardust/internal/storage/readset"
 )
@@ -105,7 +106,7 @@ func (r *replayer) findEditsAfter(ctx context.Context, s *backups.Commit) error 
 	all, err := r.factsAfter(s, after.Revision())
 	for entity, facts := range all {
 		paths, errPaths := pathsIn(ctx, entity, before, after)
-		file, errFile := after.Tree().FileAttributes(entity)
+		file, errFile := nodes.FileAttributes(after.Tree(), entity)
 		if err := cmp.Or(errPaths, errFile); err != nil && !errors.Is(err, stardust.StatusNotFound) {
 			return err
 		}

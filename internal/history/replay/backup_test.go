@@ -13,6 +13,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/internal/history/replay"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
@@ -25,12 +26,12 @@ func backUp(t *testing.T, db *stardust.DB, disk fstest.MapFS, night int, options
 	for _, file := range disk {
 		file.ModTime = cmp.Or(file.ModTime, options.Time)
 	}
-	must(db.Tree().Import(t.Context(), disk, 0, &options))
+	must(db.Tree().Import(t.Context(), disk, "/", &options))
 }
 
 // pathWith returns the path of the file that has a content.
 func pathWith(db *stardust.DB, content string) string {
-	for entry, err := range db.Tree().Walk(0) {
+	for entry, err := range db.Tree().Walk("/") {
 		if must(entry, err).Record.Kind == stardust.KindFile && string(must(db.Tree().ReadFile(entry.Path))) == content {
 			return entry.Path
 		}
@@ -40,10 +41,10 @@ func pathWith(db *stardust.DB, content string) string {
 
 // describe lists the files with their content and attributes.
 func describe(db *stardust.DB) (text string) {
-	for entry, err := range db.Tree().Walk(0) {
+	for entry, err := range db.Tree().Walk("/") {
 		if must(entry, err).Record.Kind == stardust.KindFile {
 			var all attributes.Set
-			must(0, must(db.Attributes(entry.Record.Entity)).Decode(&all))
+			must(0, must(nodes.LatestAttributes(db, entry.Record.Entity)).Decode(&all))
 			text += fmt.Sprintf("%s=%s %s\n", entry.Path, must(db.Tree().ReadFile(entry.Path)), all.Lasting().JSON())
 		}
 	}
@@ -189,7 +190,7 @@ func TestEditsOfANewFileThatTheOtherSideHasUnderALaterName(t *testing.T) {
 
 func TestARestoredBackupKeepsItsMovesAndNamesWhatIsPurged(t *testing.T) {
 	ours, theirs, common := diverged(t, "put old text; put trash/junk 0")
-	entity := must(theirs.Tree().Resolve("old")).Entity
+	entity := must(nodes.Resolve(theirs.Tree(), "old")).Entity
 	backUp(t, theirs, fstest.MapFS{"old": {Data: []byte("text")}}, 1, stardust.ImportOptions{Exclude: []string{"/trash"}})
 	play(t, theirs, "purge trash")
 	backUp(t, ours, fstest.MapFS{"new": {Data: []byte("text")}, "trash/ticket": {Data: []byte("ticket")}}, 2, stardust.ImportOptions{})
@@ -197,10 +198,10 @@ func TestARestoredBackupKeepsItsMovesAndNamesWhatIsPurged(t *testing.T) {
 	if !slices.Contains(report.Conflicts, replay.Conflict{Name: "/trash/ticket", Reason: replay.ReasonPurged}) {
 		t.Errorf("conflicts: %v", report.Conflicts)
 	}
-	if must(theirs.Tree().Resolve("new")).Entity != entity {
+	if must(nodes.Resolve(theirs.Tree(), "new")).Entity != entity {
 		t.Error("the moved file is a new one")
 	}
-	for commit, err := range theirs.Transactions(0) {
+	for commit, err := range theirs.Tree().Commits(0) {
 		for _, fact := range must(commit, err).Facts {
 			value, isDocument := fact.Value.(*stardust.Document)
 			if isDocument && bytes.Contains(must(value.JSON()), []byte("trash")) {

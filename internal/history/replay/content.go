@@ -7,6 +7,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/internal/history/reads"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 // uploadContent publishes the content that the target lacks.
@@ -44,7 +45,7 @@ func (s *commitStep) updateNodes() {
 
 func (s *commitStep) updateNode(c *change) {
 	committed := func(node *stardust.Record) attributes.Set {
-		return s.Attributes(s.target.Tree.Attributes(s.target.committedEntity(node)))
+		return s.Attributes(nodes.Attributes(s.target.Tree, s.target.committedEntity(node)))
 	}
 	stored := committed(c.now)
 	present := stored
@@ -116,7 +117,7 @@ func (s *commitStep) leaveOutAttributes(c *change) {
 	before, after := s.attributesOf(c.beforeIn, c.before), s.attributesOf(s.after, c.after)
 	var present attributes.Set
 	if c.now != nil {
-		present = s.Attributes(s.target.Tree.Attributes(s.target.committedEntity(c.now)))
+		present = s.Attributes(nodes.Attributes(s.target.Tree, s.target.committedEntity(c.now)))
 	}
 	c.mergedAttributes = attributes.DifferingNames(before, after)
 	for _, name := range c.mergedAttributes {
@@ -135,5 +136,5 @@ func (r *replayer) attributesOf(tree stardust.Tree, node *stardust.Record) attri
 	if node == nil {
 		return make(attributes.Set)
 	}
-	return r.Attributes(tree.Attributes(node.Entity))
+	return r.Attributes(nodes.Attributes(tree, node.Entity))
 }

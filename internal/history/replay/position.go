@@ -8,6 +8,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/history/reads"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 // conflictName returns a name of at most longest bytes for the source's side of a conflict.
@@ -151,7 +152,7 @@ func (s *commitStep) createNodeAt(c *change, to reads.Slot, asCopy bool) {
 	if asCopy {
 		to.Name = conflictName(to.Name, stardust.MaxNameLength)
 	}
-	attributes, err := s.after.AttributesToCopy(c.entity, true)
+	attributes, err := nodes.AttributesToCopy(s.after, c.entity, true)
 	s.Fail(err)
 	c.now, c.made = s.target.create(*c.after, to, attributes), true
 	s.setCounterpart(c.entity, c.now.Entity)

@@ -20,7 +20,9 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/history/replay"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
@@ -49,14 +51,14 @@ func latest(db *stardust.DB) int64 { return must(db.Snapshot()).Revision() }
 // do runs a step such as "put a/b text", "mv a b", "rm a", "patch a {color red}" or "tag v1".
 func do(db *stardust.DB, step string) error {
 	tree, words := db.Tree(), append(strings.SplitN(step, " ", 3), "", "")
-	node, err := tree.Resolve(words[1])
+	node, err := nodes.Resolve(tree, words[1])
 	switch {
 	case words[0] == "put":
 		_, err = tree.Put(words[1], strings.NewReader(words[2]), &stardust.PutOptions{Parents: true})
 	case words[0] == "batch":
 		err = transact(tree, strings.TrimPrefix(step, "batch "))
 	case words[0] == "infer": // a move by an import into /h
-		err = db.Run(context.Background(), &stardust.RunOptions{Destinations: []string{"/h"}}, func(ctx context.Context) error {
+		err = (*core.DB)(db).Run(context.Background(), &core.RunOptions{Destinations: []string{"/h"}}, func(ctx context.Context) error {
 			return transact(tree.WithContext(ctx), "mv "+words[1]+" "+words[2])
 		})
 	case words[0] == "tag":
@@ -78,7 +80,7 @@ func do(db *stardust.DB, step string) error {
 	case words[0] == "discard":
 		_, err = history.DeleteBranch(context.Background(), db, words[1], nil)
 	case words[0] == "undo":
-		err = history.Undo(context.Background(), db, must(history.ResolveUndo(context.Background(), db, history.Latest, "")), nil)
+		err = kit.ErrorOf(history.TakeBack(context.Background(), db, must(history.ResolveUndo(context.Background(), db, history.Latest, "")), nil))
 	case words[0] == "untag":
 		err = db.RemoveTag(context.Background(), words[1])
 	case words[0] == "forget":
@@ -88,7 +90,7 @@ func do(db *stardust.DB, step string) error {
 	case err != nil:
 	case words[0] == "mv":
 		var parent stardust.Record
-		if parent, _, err = tree.MakeDirectories(path.Dir("/" + words[2])); err == nil {
+		if parent, _, err = nodes.MakeDirectories(tree, path.Dir("/"+words[2])); err == nil {
 			_, err = tree.Move(node.Entity, parent.Entity, path.Base(words[2]), 0, true)
 		}
 	case words[0] == "rm":
@@ -112,7 +114,7 @@ func transact(tree stardust.Tree, steps string) error {
 		case "rm":
 			_ = b.Delete(words[1], nil)
 		case "read":
-			_ = b.Require(words[1], must(tree.Resolve(words[1])).Revision)
+			_ = b.Require(words[1], must(nodes.Resolve(tree, words[1])).Revision)
 		case "stat":
 			_, _ = b.Stat(words[1]) // it may be absent
 		case "list":
@@ -158,7 +160,7 @@ func copyOf(t *testing.T, db *stardust.DB) *stardust.DB {
 // show lists a tree's files with their content, its empty directories, and its tags.
 func show(db *stardust.DB, tree stardust.Tree) string {
 	var lines []string
-	for entry, err := range tree.Walk(0) {
+	for entry, err := range tree.Walk("/") {
 		r := must(entry, err).Record
 		line := entry.Path + "/"
 		if r.Kind == stardust.KindFile {
@@ -167,7 +169,7 @@ func show(db *stardust.DB, tree stardust.Tree) string {
 			_ = reader.Close()
 		}
 		if r.Entity != 0 {
-			own := regexp.MustCompile(`"my":\{.*?\}`).Find(must(must(tree.Attributes(r.Entity)).JSON()))
+			own := regexp.MustCompile(`"my":\{.*?\}`).Find(must(must(nodes.Attributes(tree, r.Entity)).JSON()))
 			lines = append(lines, line+strings.ReplaceAll(string(own), `"`, ""))
 		}
 	}
@@ -301,7 +303,7 @@ func TestAPurgeIsRepeatedInAllHistory(t *testing.T) {
 	if want := []string{"/" + odd, "/past"}; !slices.Equal(report.Purged, want) {
 		t.Errorf("purged %q, want %q", report.Purged, want)
 	}
-	for tr, err := range theirs.Transactions(0) {
+	for tr, err := range theirs.Tree().Commits(0) {
 		if text := fmt.Sprint(must(tr, err).Facts); strings.Contains(text, "past") || strings.Contains(text, odd) {
 			t.Errorf("revision %d has %s", tr.ID, text)
 		}
@@ -314,11 +316,11 @@ func TestAPurgeIsRepeatedInAllHistory(t *testing.T) {
 func TestAnInferredMoveStaysInferred(t *testing.T) {
 	const base = "put h/doc/thesis text; put h/trash/junk 0; tag good"
 	ours, theirs, common := diverged(t, base)
-	must(0, ours.Run(t.Context(), &stardust.RunOptions{Destinations: []string{"/h"}}, func(ctx context.Context) error {
+	must(0, (*core.DB)(ours).Run(t.Context(), &core.RunOptions{Destinations: []string{"/h"}}, func(ctx context.Context) error {
 		return transact(ours.Tree().WithContext(ctx), "mv h/doc/thesis h/trash/thesis")
 	}))
 	play(t, ours, "put dump 1; tag dump")
-	must(ours.Tree().Import(t.Context(), fstest.MapFS{"n": {}}, must(ours.Tree().Resolve("h")).Entity, nil))
+	must(ours.Tree().Import(t.Context(), fstest.MapFS{"n": {}}, "h", nil))
 	play(t, ours, "forget")
 	third := open(t)
 	play(t, third, base)
@@ -326,7 +328,7 @@ func TestAnInferredMoveStaysInferred(t *testing.T) {
 	must(replay.Commits(t.Context(), theirs, third, common))
 	for i, db := range []*stardust.DB{ours, theirs, third} {
 		play(t, db, "purge h/trash")
-		if _, err := must(db.AsOf(must(db.TagRevision("good")))).Tree().Resolve("h/doc/thesis"); err != nil {
+		if _, err := nodes.Resolve(must(db.AsOf(must((*core.DB)(db).TagRevision("good")))).Tree(), "h/doc/thesis"); err != nil {
 			t.Errorf("after %d replays: %v", i, err)
 		}
 	}
@@ -348,28 +350,28 @@ func TestRunsKeepTheirMessagesTimesAndTags(t *testing.T) {
 	play(t, theirs, "put other 1")
 	source := fstest.MapFS{"a/b": {Data: []byte("b"), Mode: 0o640}}
 	options := &stardust.ImportOptions{Message: "night one", Source: "/home", Delete: true}
-	must(ours.Tree().Import(t.Context(), source, must(ours.Tree().Resolve("d")).Entity, options))
+	must(ours.Tree().Import(t.Context(), source, "d", options))
 	play(t, ours, "tag one; put d/a/b later")
 	cut := errors.New("cut short")
-	if err := ours.Run(t.Context(), nil, func(ctx context.Context) error {
+	if err := (*core.DB)(ours).Run(t.Context(), nil, func(ctx context.Context) error {
 		must(ours.Tree().WithContext(ctx).Put("half", strings.NewReader(""), nil))
 		return cut
 	}); err != cut {
 		t.Fatal(err)
 	}
 	must(replay.Commits(t.Context(), ours, theirs, common))
-	runs, tagged := must(theirs.FinishedRuns()), must(theirs.TagRevision("one"))
+	runs, tagged := must((*core.DB)(theirs).FinishedRuns()), must((*core.DB)(theirs).TagRevision("one"))
 	if len(runs) != 1 || runs[0].Revision != tagged {
 		t.Fatalf("the finished runs are %v, and the tag is of %d", runs, tagged)
 	}
-	for last := range theirs.Transactions(tagged) {
-		if run := last.Run(); !last.Time.Equal(must(ours.FinishedRuns())[0].Time) || last.Message() != "night one" || run.Command != "import" || run.Sources[0] != "/home" || run.Destinations[0] != "/d" {
+	for last := range theirs.Tree().Commits(tagged) {
+		if run := last.Run(); !last.Time.Equal(must((*core.DB)(ours).FinishedRuns())[0].Time) || last.Message() != "night one" || run.Command != "import" || run.Sources[0] != "/home" || run.Destinations[0] != "/d" {
 			t.Errorf("%q, %+v", last.Message(), run)
 		}
 		break
 	}
 	then := must(theirs.AsOf(tagged)).Tree()
-	if got := show(theirs, then); got != "#one d/ d/a/ d/a/b=b other=1" || must(then.FileAttributes(must(then.Resolve("d/a/b")).Entity)).Mode != 0o640 {
+	if got := show(theirs, then); got != "#one d/ d/a/ d/a/b=b other=1" || must(nodes.FileAttributes(then, must(nodes.Resolve(then, "d/a/b")).Entity)).Mode != 0o640 {
 		t.Error(got)
 	}
 }
@@ -384,7 +386,7 @@ func TestATransactionKeepsItsMessageAndAuthor(t *testing.T) {
 	before := latest(theirs)
 	must(replay.Commits(t.Context(), ours, theirs, common))
 	var got []string
-	for replayed := range theirs.Transactions(before + 1) {
+	for replayed := range theirs.Tree().Commits(before + 1) {
 		got = append(got, replayed.Author()+": "+replayed.Message())
 	}
 	if !slices.Equal(got, []string{"ada: a folder for bills", ": "}) {
@@ -461,7 +463,7 @@ func TestTheRootKeepsItsMetadata(t *testing.T) {
 		}
 		report := must(replay.Commits(t.Context(), ours, theirs, common))
 		out := filepath.Join(t.TempDir(), "out")
-		must(theirs.Tree().Export(t.Context(), 0, out, nil))
+		must(theirs.Tree().Export(t.Context(), "/", out, nil))
 		got := must(os.Stat(out)).Mode().Perm()
 		if got != want || len(report.Conflicts) != conflicts {
 			t.Errorf("mode %v, want %v; conflicts %v", got, want, report.Conflicts)

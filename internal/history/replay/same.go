@@ -129,7 +129,7 @@ func (r *replayer) findHeirInTarget(entity int64) int64 {
 // isMadeAnew reports whether a node is known to come from something other than an undo or a restore. Such a node outlives
 // the other side's removal of its predecessor, even if the two are equal.
 func (r *replayer) isMadeAnew(db *stardust.DB, entity int64) bool {
-	for first, err := range db.Transactions(entity) { // a commit's number follows those of its new entities
+	for first, err := range db.Tree().Commits(entity) { // a commit's number follows those of its new entities
 		r.Fail(err)
 		run := first.Run()
 		return !first.Forgotten && (run == nil || run.Command != commandUndo && run.Command != commandRestore)

@@ -9,6 +9,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history"
 	"github.com/stardustdb/stardust/internal/history/replay"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -195,7 +196,7 @@ func TestARemovalIsReportedUnlessTheReplacementTakesOver(t *testing.T) {
 func TestAPurgeFindsAReplayedSave(t *testing.T) {
 	t.Parallel()
 	db, _ := replayed(t, unbranched, "put d/t secret; mv d/t d/a", label)
-	digest := must(db.Tree().Resolve("d/a")).Digest
+	digest := must(nodes.Resolve(db.Tree(), "d/a")).Digest
 	play(t, db, "purge d/a")
 	if _, err := db.Tree().Manifest(digest); err == nil {
 		t.Error("the content is still stored")

@@ -63,7 +63,7 @@ type commitStep struct {
 	*replayer
 	pendingBatches
 	ctx             context.Context //nolint:containedctx // a step lives only as long as one call
-	transaction     *stardust.Transaction
+	transaction     *stardust.Commit
 	since, revision int64         // of before and after, in the source
 	before, after   stardust.Tree // the source's trees around the commit
 	target          *stagedTree
@@ -91,7 +91,7 @@ type commitStep struct {
 
 // replayTree replays what a commit did to the tree. A read that fails finds nothing and is recorded in r.Err, which ends the
 // step before its next phase or commit.
-func (r *replayer) replayTree(ctx context.Context, t *stardust.Transaction) error {
+func (r *replayer) replayTree(ctx context.Context, t *stardust.Commit) error {
 	s := r.newStep(ctx, t, r.pending)
 	r.endRestoring()
 	s.runPhases(s.setAsideBatches)
@@ -105,7 +105,7 @@ func (r *replayer) replayTree(ctx context.Context, t *stardust.Transaction) erro
 }
 
 // newStep returns the step of a commit, with its changes.
-func (r *replayer) newStep(ctx context.Context, t *stardust.Transaction, batches pendingBatches) *commitStep {
+func (r *replayer) newStep(ctx context.Context, t *stardust.Commit, batches pendingBatches) *commitStep {
 	carried := new(readset.Set)
 	s := &commitStep{
 		replayer: r, ctx: ctx, transaction: t, revision: t.ID, carried: carried, newVacancies: make(map[int64]*vacancy),
@@ -153,7 +153,7 @@ func (s *commitStep) collectChanges() {
 	if s.since == s.common {
 		s.before = s.base
 	}
-	for next, err := range s.from.Transactions(before.Revision() + 1) {
+	for next, err := range s.from.Tree().Commits(before.Revision() + 1) {
 		s.Fail(err)
 		s.includesForgotten = next.ID != s.revision || before.Revision() != s.applied
 		break
@@ -165,7 +165,7 @@ func (s *commitStep) collectChanges() {
 		return
 	}
 	for _, tree := range []stardust.Tree{s.before, s.after} { // forgotten commits have lost some of their facts
-		for entry, err := range tree.Walk(0) {
+		for entry, err := range tree.Walk("/") {
 			s.Fail(err)
 			s.addChange(entry.Record.Entity)
 		}

@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 // Stepper replays single commits, for a caller that brings the others in another way, as the repair of a bucket
@@ -37,11 +38,11 @@ func NewStepper(ctx context.Context, from, to *stardust.DB, common int64, base s
 // Step replays what the source did after one readable revision, up to a commit, and returns the new conflicts.
 // adjust is called with each change first. Step returns the errors of [Commits]. If some content has expired, it
 // changes no node, and returns StatusNotFound with stardust.CodeForgotten; the Stepper can then go on.
-func (s *Stepper) Step(ctx context.Context, since int64, last *stardust.Transaction, adjust func(*Change) error) ([]Conflict, error) {
+func (s *Stepper) Step(ctx context.Context, since int64, last *stardust.Commit, adjust func(*Change) error) ([]Conflict, error) {
 	r := s.r
 	r.applied, r.adjust, r.report = since, adjust, new(Report)
 	r.readSet, r.pending, r.Err = nil, pendingBatches{}, nil
-	for t, err := range r.from.Transactions(since + 1) {
+	for t, err := range r.from.Tree().Commits(since + 1) {
 		if err == nil {
 			err = r.recordReads(&t)
 		}
@@ -82,7 +83,7 @@ func (s *commitStep) findByPath(entity int64) *stardust.Record {
 	if ours == nil {
 		return nil
 	}
-	theirs := s.NodeOrNil(s.target.Resolve(s.PathOf(source, entity)))
+	theirs := s.NodeOrNil(nodes.Resolve(s.target.Tree, s.PathOf(source, entity)))
 	if theirs == nil || theirs.Kind != ours.Kind {
 		return nil
 	}

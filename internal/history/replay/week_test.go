@@ -12,6 +12,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history"
 	"github.com/stardustdb/stardust/internal/history/replay"
+	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
@@ -203,7 +204,7 @@ func (l *laptop) publish(branch string, before items) items {
 	for id, n := range after {
 		_, isOld := before[id]
 		if isOld && n.content == "" {
-			l.remade[id] = must(unmerged.Resolve("/d"+before.path(id))).Entity != must(l.db.Tree().Resolve("/d"+after.path(id))).Entity
+			l.remade[id] = must(nodes.Resolve(unmerged, "/d"+before.path(id))).Entity != must(nodes.Resolve(l.db.Tree(), "/d"+after.path(id))).Entity
 		}
 		l.moved[id] = before.path(id) != after.path(id)
 		l.renewed[id] = before[id] == item{} // each laptop's merge has made a node of its own
@@ -266,7 +267,7 @@ func tidyUp(t *testing.T, db *stardust.DB) {
 	for _, branch := range must(history.Branches(t.Context(), db)) {
 		must(history.DeleteBranch(t.Context(), db, branch.Path, &history.DeleteBranchOptions{Force: true}))
 	}
-	for at := range must(db.Tree().NewBatch(nil).Glob("/**/*.conflict-*")) {
+	for at := range must(nodes.Glob(db.Tree().NewBatch(nil), "/**/*.conflict-*")) {
 		must(0, db.Tree().Delete(at, &stardust.DeleteOptions{Recursive: true, IfExists: true}))
 	}
 	tree := itemsAt(db, "/d")

@@ -12,6 +12,8 @@ import (
 	"github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/internal/base/recent"
 	"github.com/stardustdb/stardust/internal/base/treepath"
+	"github.com/stardustdb/stardust/internal/db/core"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 // The problem: a gateway gets the steps of a save as separate requests, and must give the new node, called the heir,
@@ -136,7 +138,7 @@ func (t *Tracker) PlanRename(r *Rename) (Edits, error) {
 func (t *Tracker) attributesForRenamedFile(r *Rename, old *predecessor) (*stardust.Document, error) {
 	// Entities and revisions come from one sequence.
 	isYounger, isMadeAfterRemoval := r.Node.Entity > old.Entity, old.Removed && r.Node.Entity > old.Until
-	versions, errVersions := t.db.Tree().History(r.Node.Entity)
+	versions, errVersions := nodes.History(t.db.Tree(), r.Node.Entity)
 	own, errOwn := lastingAttributes(t.db.Tree(), r.Node.Entity)
 	if err := cmp.Or(errVersions, errOwn); err != nil || isMadeAfterRemoval {
 		return nil, err
@@ -158,7 +160,7 @@ func (t *Tracker) continuesOtherFile(r *Rename, own attributes.Set) bool {
 }
 
 func (t *Tracker) isRecent(revision int64) bool {
-	committed, err := t.db.RevisionTime(revision)
+	committed, err := (*core.DB)(t.db).RevisionTime(revision)
 	return err == nil && t.now().Sub(committed).Abs() < MaxPause
 }
 
@@ -254,7 +256,7 @@ func (t *Tracker) predecessor(entity int64) (_ *predecessor, err error) {
 
 // lastVersion returns the last version of a removed node, and a tree that has the version.
 func (t *Tracker) lastVersion(entity int64) (last stardust.Version, in stardust.Tree, _ error) {
-	versions, err := t.db.Tree().History(entity)
+	versions, err := nodes.History(t.db.Tree(), entity)
 	if err != nil {
 		return last, in, err
 	}
@@ -281,7 +283,7 @@ func (p *predecessor) attributesFor(own attributes.Set) (*stardust.Document, err
 
 func lastingAttributes(in stardust.Tree, entity int64) (attributes.Set, error) {
 	var all attributes.Set
-	document, err := in.Attributes(entity)
+	document, err := nodes.Attributes(in, entity)
 	if err == nil {
 		err = document.Decode(&all)
 	}

@@ -110,7 +110,7 @@ func DecodeCompactionsAt(path objectstore.Path, id uint64, data []byte) (*Compac
 // LatestManifest reads the newest manifest of the database at root. It returns
 // ErrNoDatabase when there is none.
 //
-// Through a mirror with a [Policy] this warms the mirror: when it returns, every
+// Through a mirror with a slatedb.Policy this warms the mirror: when it returns, every
 // selected SST of the manifest is local.
 func LatestManifest(ctx context.Context, store objectstore.Store, root objectstore.Path) (*Manifest, error) {
 	m, err := Latest(ctx, ListManifests(ctx, store, root), func(last Stored) (*Manifest, error) {

@@ -7,18 +7,16 @@ package access
 import (
 	"fmt"
 	"reflect"
-	"sync/atomic"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/db/engine"
 	"github.com/stardustdb/stardust/internal/storage/container"
 	"github.com/stardustdb/stardust/internal/storage/seal"
 )
 
 // Engine returns the engine that the database's new calls use.
-func Engine(db *stardust.DB) *engine.Engine {
-	return field[atomic.Pointer[engine.Engine]](db, "currentEngine").Load()
-}
+func Engine(db *stardust.DB) *engine.Engine { return (*core.DB)(db).Engine() }
 
 // SetHook shows every change to the hook on its way to the disk. Nil removes the hook.
 func SetHook[Options stardust.Options | stardust.RepairOptions](o *Options, hook container.Hook) {

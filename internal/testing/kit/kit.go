@@ -55,3 +55,6 @@ func Purged[Report any](report Report, err error) (Report, error) {
 	}
 	return report, err
 }
+
+// ErrorOf returns only the error of a call that also returns a value.
+func ErrorOf[T any](_ T, err error) error { return err }

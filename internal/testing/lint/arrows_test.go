@@ -93,7 +93,7 @@ type license struct {
 }
 
 var licenses = []license{
-	{[]string{module + "/internal/transfer/importer", module + "/internal/transfer/exporter"}, []string{"", "internal/db/engine"}, "commands and programs reach the rules of a backup through the root package alone"},
+	{[]string{module + "/internal/transfer/importer", module + "/internal/transfer/exporter"}, []string{"", "internal/db/core", "internal/db/engine"}, "commands and programs reach the rules of a backup through the root package alone"},
 	{[]string{"net/http"}, []string{"gateway", "client", "cmd", "bench", "examples/attachments", "objectstore/s3", "objectstore/gcs", "objectstore/azure", "objectstore/wire", "internal/testing/kit", "internal/testing/s3test", "internal/testing/gcstest", "internal/testing/azuretest"}, "only gateways, clients, drivers and programs speak HTTP"},
 	{[]string{"github.com/aws/", "github.com/Azure/", "golang.org/x/oauth2"}, []string{"bench", "objectstore/s3", "objectstore/gcs", "objectstore/azure", "internal/testing/s3test", "internal/testing/azuretest"}, "only drivers know a cloud's SDK"},
 }
@@ -126,7 +126,7 @@ func importsRoot(folder string) bool {
 		return false // they work on objects and rows, not on open databases
 	}
 	return strings.HasPrefix(folder, "cmd/") || folder == "internal/testing/access" || folder == "e2e/platforms/visitor" || folder == "e2e/workers/worker" || strings.HasPrefix(folder, "gateway") ||
-		strings.HasPrefix(folder, "bench") || strings.HasPrefix(folder, "examples/") || strings.HasPrefix(folder, "bucketdb") || folder == "client" || applies("internal/history", folder) || strings.HasPrefix(folder, "history") || folder == ""
+		strings.HasPrefix(folder, "bench") || strings.HasPrefix(folder, "examples/") || strings.HasPrefix(folder, "bucketdb") || folder == "client" || folder == "internal/nodes" || folder == "internal/documents" || applies("internal/history", folder) || strings.HasPrefix(folder, "history") || folder == ""
 }
 
 type listed struct {

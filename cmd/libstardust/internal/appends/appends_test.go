@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/inside"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 )
@@ -134,9 +134,10 @@ func TestAnAppendBesideASteadyWriterSucceedsAtItsSecondTry(t *testing.T) {
 		if overtaken == 5 {
 			return
 		}
-		_, isFree, err := inside.Of(tree).WriteFileIfFree("log", fmt.Append(nil, overtaken), nil)
-		must(t, err)
-		if isFree {
+		if ctx, leave := core.Tree(tree).AdmitIfFree(1); leave != nil {
+			defer leave()
+			_, err := tree.WithContext(ctx).WriteFile("log", fmt.Append(nil, overtaken), nil)
+			must(t, err)
 			overtaken++
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/base/fileurl"
 	"github.com/stardustdb/stardust/internal/base/system"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/file"
 )
@@ -136,7 +137,7 @@ func (p Remote) InBucket(ctx context.Context, o *Opener, db *stardust.DB, fn fun
 
 // InFile calls fn with the database in the file, which must exist. db is the command's other database, or nil.
 func (p Remote) InFile(ctx context.Context, o *Opener, db *stardust.DB, write bool, fn func(*stardust.DB) error) error {
-	if db.Encrypted() {
+	if (*core.DB)(db).Encrypted() {
 		o.Keys.AllowPlain(p.File)
 	}
 	run := func(s *Session) error { return fn(s.DB) }

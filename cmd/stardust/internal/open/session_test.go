@@ -12,6 +12,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 func TestAReadOnlyFileGetsNoAdviceForProgrammers(t *testing.T) {
@@ -45,7 +46,7 @@ func TestAJobWhoseCacheIsDeletedIsToldToRunAgain(t *testing.T) {
 		if err := os.RemoveAll(filepath.Dir(s.File)); err != nil {
 			t.Skip("this system removes no open file")
 		}
-		_, _, err := s.Tree.MakeDirectories("new")
+		_, _, err := nodes.MakeDirectories(s.Tree, "new")
 		return err
 	})
 	if !errors.Is(err, errCacheGone) {

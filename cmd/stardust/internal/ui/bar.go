@@ -114,16 +114,10 @@ func (b *Bar) Count() int64 { return b.current.Load() }
 // Visible reports whether the bar is drawn.
 func (b *Bar) Visible() bool { return b.progress != nil }
 
-// Check shows the progress of a check or backup.
-func (b *Bar) Check(p stardust.CheckProgress) {
+// Scan shows the progress of a pass over a file, such as a check.
+func (b *Bar) Scan(p stardust.ScanProgress) {
 	b.SetTotal(p.TotalBytes)
 	b.Set(p.Bytes)
-}
-
-// Salvage shows the progress of a salvage or repair.
-func (b *Bar) Salvage(p stardust.SalvageProgress) {
-	b.SetTotal(p.Size + p.Total)
-	b.Set(p.Read + p.Saved)
 }
 
 // barLabels says in words how far a bar is, how fast it goes, and how long it will

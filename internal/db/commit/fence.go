@@ -1,0 +1,13 @@
+package commit
+
+import (
+	"context"
+)
+
+// Fence keeps all processes from adding commits or payloads to a file.
+type Fence struct {
+	// IsRefusing reports whether a commit is failing now. Call it several times a second, since that commit waits for it.
+	IsRefusing func() bool
+	// AwaitCommits returns once the commits that began before the fence have ended, or ctx has.
+	AwaitCommits func(ctx context.Context) error
+}

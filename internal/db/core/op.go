@@ -1,0 +1,33 @@
+package core
+
+// The names of operations in the Op of an error.
+const (
+	OpAddKey       = "add key"
+	OpAttributes   = "objects.attributes"
+	OpBatch        = "objects.batch"
+	OpChildren     = "objects.children"
+	OpCreate       = "objects.create"
+	OpExport       = "objects.export"
+	OpFiles        = "objects.files"
+	OpFind         = "objects.find"
+	OpGet          = "objects.get"
+	OpHistory      = "objects.history"
+	OpImport       = "objects.import"
+	OpLookup       = "objects.lookup"
+	OpManifest     = "objects.manifest"
+	OpMove         = "objects.move"
+	OpOpen         = "objects.open"
+	OpOpenRead     = "objects.open.read"
+	OpOpenSeek     = "objects.open.seek"
+	OpPatch        = "patch"
+	OpPath         = "objects.path"
+	OpPut          = "objects.put"
+	OpRemove       = "objects.remove"
+	OpRemoveAll    = "objects.removeall"
+	OpRemoveKey    = "remove key"
+	OpUpdate       = "objects.update"
+	OpUpload       = "objects.upload"
+	OpUploadFinish = "objects.upload.finish"
+	OpUploadWrite  = "objects.upload.write"
+	OpWalk         = "objects.walk"
+)
