@@ -3,7 +3,6 @@ package eviction_test
 import (
 	"encoding/csv"
 	"os"
-	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -17,12 +16,12 @@ import (
 func TestEachTraceStaysWithinItsRequestsAndBytes(t *testing.T) {
 	need.NoRace(t)
 	need.SlowUnderWine(t)
-	releases := readReleases(t)
+	limits := readBounds(t)
 	for _, l := range loads {
 		trace := setting{}.trace(l.make)
-		direct, got := trace.direct(), releases.check(t, l, setting{}, trace)
+		direct, got := trace.direct(), limits.check(t, l, setting{}, trace)
 		if testing.Verbose() {
-			t.Logf("| %s | %d | %d | %d | %d | %.2f |", l.name, direct.requests, releases[[2]string{l.name, setting{}.String()}][0],
+			t.Logf("| %s | %d | %d | %d | %.2f |", l.name, direct.requests,
 				got.requests, withForesight(trace), float64(got.bytes)/float64(direct.bytes))
 		}
 		wantAtMost(t, l.name, got, l.most)
@@ -33,7 +32,7 @@ func TestEachTraceStaysWithinItsRequestsAndBytes(t *testing.T) {
 func TestTracesWithAFewLargeSSTs(t *testing.T) {
 	need.NoRace(t)
 	need.SlowUnderWine(t)
-	releases, largest := readReleases(t), setting{size: 256 * mib}
+	limits, largest := readBounds(t), setting{size: 256 * mib}
 	most := map[string]traffic{"a busy tenant comes last": {891, 849 * mib}, "four equal tenants, room for two": {3284, 576 * mib}}
 	for _, l := range loads {
 		for _, s := range []setting{largest, {size: 64 * mib, startsFull: true, hasNight: true}} {
@@ -41,7 +40,7 @@ func TestTracesWithAFewLargeSSTs(t *testing.T) {
 			if !trace.isSlateDB || trace.size() > 3<<30 {
 				continue
 			}
-			got := releases.check(t, l, s, trace)
+			got := limits.check(t, l, s, trace)
 			bound, isBounded := most[l.name]
 			if isBounded && s == largest {
 				wantAtMost(t, l.name, got, bound)
@@ -55,13 +54,13 @@ func TestEachTraceInEverySetting(t *testing.T) {
 	need.BeforeRelease(t)
 	need.Long(t)
 	need.NoRace(t)
-	releases := readReleases(t)
+	limits := readBounds(t)
 	for _, s := range settings() {
 		t.Run(s.String(), func(t *testing.T) {
 			for _, l := range loads {
 				trace := s.trace(l.make)
 				if trace.isSlateDB || s.size == 0 || os.Getenv(need.LongVariable) != "" {
-					t.Logf("%q,%s,%d", l.name, s, releases.check(t, l, s, trace).requests)
+					t.Logf("%q,%s,%d", l.name, s, limits.check(t, l, s, trace).requests)
 				}
 			}
 		})
@@ -75,47 +74,29 @@ func wantAtMost(t *testing.T, what string, got, most traffic) {
 	}
 }
 
-// releases has the requests of 0.10 and 0.11 for the names of a load and a setting. They are what
-// TestEachTraceInEverySetting prints when these test files are copied into the source of that release.
-type releases map[[2]string][2]int64
+// bounds has the most requests that a trace may need, by the names of its load and its setting.
+type bounds map[[2]string]int64
 
-func readReleases(t *testing.T) releases {
-	file, err := os.Open("testdata/releases.csv")
+func readBounds(t *testing.T) bounds {
+	file, err := os.Open("testdata/bounds.csv")
 	kit.Must(t, err)
 	defer file.Close()
 	rows, err := csv.NewReader(file).ReadAll()
 	kit.Must(t, err)
-	all := releases{}
+	all := bounds{}
 	for _, row := range rows[1:] {
-		var requests [2]int64
-		for i := range requests {
-			requests[i], err = strconv.ParseInt(row[2+i], 10, 64)
-			kit.Must(t, err)
-		}
-		all[[2]string(row)] = requests
+		all[[2]string(row)], err = strconv.ParseInt(row[2], 10, 64)
+		kit.Must(t, err)
 	}
 	return all
 }
 
-// allowedPercent returns how many requests a trace may need for each hundred of a release. "The price" in
-// docs/design/decisions/mirror.md explains the exceptions.
-func allowedPercent(l load, s setting) int64 {
-	switch {
-	case l.name == "flushes of skewed tenants" && s.size > 0 && !s.hasNight,
-		l.name == "a giant tenant that is rarely read" && s == setting{size: 256 * mib}:
-		return 125
-	case l.name == "hot tenants that shift after a pause" && s.size == 64*mib && s.hasNight:
-		return 130
-	}
-	return 110
-}
-
-// check plays the trace of a load in a setting, and compares its requests with those of both releases.
-func (r releases) check(t *testing.T, l load, s setting, trace *trace) traffic {
+// check plays the trace of a load in a setting, and compares its requests with their bound.
+func (b bounds) check(t *testing.T, l load, s setting, trace *trace) traffic {
 	t.Helper()
-	got, released := play(t, trace), r[[2]string{l.name, s.String()}]
-	if got.requests > slices.Min(released[:])*allowedPercent(l, s)/100 {
-		t.Errorf("%s, %s: %d requests; 0.10 makes %d, and 0.11 %d", l.name, s, got.requests, released[0], released[1])
+	got, most := play(t, trace), b[[2]string{l.name, s.String()}]
+	if got.requests > most {
+		t.Errorf("%s, %s: %d requests, want at most %d", l.name, s, got.requests, most)
 	}
 	if !trace.isSlateDB && got.bytes > trace.direct().bytes*17/10 {
 		t.Errorf("%s, %s: %d bytes were fetched for the %d that were read", l.name, s, got.bytes, trace.direct().bytes)

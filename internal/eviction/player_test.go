@@ -30,7 +30,7 @@ import (
 type traffic struct{ requests, bytes int64 }
 
 // player plays a trace through a real mirror, in simulated time. All objects are zeros, which neither the bucket nor
-// the disk stores. It uses only what release 0.10 exports, so that these test files also measure the releases.
+// the disk stores.
 type player struct {
 	*testing.T
 	trace     *trace
