@@ -172,9 +172,7 @@ func TestCompactRefusesWhatItCannotDo(t *testing.T) {
 	}
 }
 
-// TestCompactShortensTablesOfEarlierSoftware checks that old tables keep their format
-// for reads and writes until compaction, and hold the same data afterward.
-func TestCompactShortensTablesOfEarlierSoftware(t *testing.T) {
+func TestTablesOfVersions3And4KeepTheirDataThroughWritesAndACompaction(t *testing.T) {
 	need.SlowUnderWine(t)
 	for _, name := range []string{"tables3", "tables4"} {
 		t.Run(name, func(t *testing.T) {
@@ -183,13 +181,13 @@ func TestCompactShortensTablesOfEarlierSoftware(t *testing.T) {
 			if err := errors.Join(db.Backup(t.Context(), path+".dense", nil), db.Close()); err != nil {
 				t.Fatal(err)
 			}
-			compactShortens(t, path)
-			compactShortens(t, path+".dense")
+			writeAndCompact(t, path)
+			writeAndCompact(t, path+".dense")
 		})
 	}
 }
 
-func compactShortens(t *testing.T, path string) {
+func writeAndCompact(t *testing.T, path string) {
 	for i, compact := range []bool{false, true, false} {
 		db := openAt(t, path, withObjects())
 		upload(t, db, []byte{byte(i)})

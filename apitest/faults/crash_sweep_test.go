@@ -242,9 +242,7 @@ func (t *trial) gather() (first, other *process) {
 	} else {
 		t.tell(first, false, "open writer", "write first")
 	}
-	if wantsFastCommits() { // a log's first commit flushes its records too
-		t.tell(first, false, "write second")
-	}
+	t.tell(first, false, "write second") // a log's first commit flushes its records too
 	lines := map[string][]string{
 		idleReader:     {"open reader", "look"},
 		snapshotReader: {"open reader", "pin"},

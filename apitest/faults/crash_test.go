@@ -383,7 +383,7 @@ func TestCrashImagesCatchAMissingSync(t *testing.T) {
 			if !wal && step.name == "upload of 0 bytes" {
 				continue // there are no chunks to make durable
 			}
-			if !wal && step.name == "upload of 5 bytes" && wantsFastCommits() {
+			if !wal && step.name == "upload of 5 bytes" {
 				continue // the log carries its content
 			}
 			if skipped == 0 {
@@ -440,15 +440,16 @@ func mishaps() []mishap {
 
 // ledger writes files, and remembers those that were acknowledged.
 type ledger struct {
-	prefix string
-	tried  int
-	acked  []string
+	prefix  string
+	padding []byte // follows the name in each file
+	tried   int
+	acked   []string
 }
 
 func (l *ledger) put(db *stardust.DB) error {
 	l.tried++
 	name := fmt.Sprint(l.prefix, l.tried)
-	_, err := db.Tree().Put(name, strings.NewReader(name), nil)
+	_, err := db.Tree().Put(name, strings.NewReader(name+string(l.padding)), nil)
 	if err == nil {
 		l.acked = append(l.acked, name)
 	}

@@ -5,17 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/system"
@@ -27,57 +24,8 @@ import (
 	"github.com/stardustdb/stardust/internal/testing/plant"
 )
 
-// slowVariable makes this package's helpers create files without fast commits, as earlier releases did.
-const slowVariable = "STARDUST_WITHOUT_FAST_COMMITS"
-
-func wantsFastCommits() bool { return os.Getenv(slowVariable) == "" }
-
-// withWantedCommits makes options give a new file fast commits or none, as slowVariable says.
-func withWantedCommits(options *stardust.Options) *stardust.Options {
-	options.FastCommits = wantsFastCommits()
-	if !options.FastCommits {
-		access.CreateWithoutFastCommits(options)
-	}
-	return options
-}
-
-func TestCrashesAndFailuresWithoutFastCommits(t *testing.T) {
-	need.NoRace(t)
-	need.AlsoEncrypted(t)
-	t.Setenv(slowVariable, "1")
-	t.Run("power cuts", TestEveryCrashImageHoldsWhatWasAcknowledged)
-	t.Run("failed operations", TestAfterAFailedOperationTheDatabaseGoesOn)
-	t.Run("a missing sync", TestCrashImagesCatchAMissingSync)
-	t.Run("kills", TestKilledProcessLosesNothingAcknowledged)
-}
-
-func TestSalvageWithoutFastCommits(t *testing.T) {
-	need.NoRace(t)
-	t.Setenv(slowVariable, "1")
-	t.Run("what is left", TestSalvageOfWhatIsLeft)
-	t.Run("nothing forgotten", TestSalvageBringsBackNothingThatWasForgotten)
-	t.Run("lost names", TestSalvageShowsWholePayloadsWhoseNamesAreLost)
-}
-
-func TestTheSweepsPassWithoutFastCommits(t *testing.T) {
-	need.NoRace(t)
-	need.BeforeRelease(t)
-	need.Long(t)
-	t.Setenv(slowVariable, "1")
-	t.Run("kills", TestNoOrderOfKillsDamagesADatabase)
-	t.Run("salvage", TestSimulationOfSalvage)
-	t.Run("salvage of each part", TestSalvageBringsBackWhatIsNotHit)
-	t.Run("processes that stay open", TestProcessesThatStayOpenAnswerAsANewOneDoes)
-	t.Run("retention", TestSimulationOfRetention)
-	t.Run("interruptions", TestAfterAnyInterruptionTheNextWriteWorks)
-	t.Run("encrypted interruptions", func(t *testing.T) {
-		t.Setenv(need.EncryptedVariable, "1")
-		TestAfterAnyInterruptionTheNextWriteWorks(t)
-	})
-}
-
-// withFastCommits runs a test with the option, in a plain file and in an encrypted one.
-func withFastCommits(t *testing.T, test func(*testing.T, *session)) {
+// plainAndEncrypted runs a test in a plain file and in an encrypted one.
+func plainAndEncrypted(t *testing.T, test func(*testing.T, *session)) {
 	for name, encrypted := range map[string]string{"plain": "", "encrypted": "1"} {
 		t.Run(name, func(t *testing.T) {
 			t.Setenv(need.EncryptedVariable, encrypted)
@@ -96,8 +44,8 @@ func stepPut(seed, size int) step {
 	}}
 }
 
-func stepFastCommits(on bool) step {
-	return step{"switch", func(s *session) error { return s.db.SetFastCommits(context.Background(), on) }}
+func dropCopies(s *session) error {
+	return access.Engine(s.db).Catalog.WriteBackRecordCopies(context.Background())
 }
 
 func (s *session) do(t *testing.T, steps ...step) {
@@ -116,14 +64,8 @@ func (r *recorder) powerCut() image {
 	return disk.cut(func() bool { return false })
 }
 
-func hasFastCommits(t *testing.T, db *stardust.DB) bool {
-	info, err := db.Info()
-	kit.Must(t, err)
-	return info.FastCommits
-}
-
 func TestHowOftenASmallPutFlushes(t *testing.T) {
-	withFastCommits(t, func(t *testing.T, s *session) {
+	plainAndEncrypted(t, func(t *testing.T, s *session) {
 		var flushes atomic.Int64
 		access.SetHook(&s.options, func(op container.Op, do func() error) error {
 			if op.Kind == container.OpSync {
@@ -139,7 +81,7 @@ func TestHowOftenASmallPutFlushes(t *testing.T) {
 				t.Errorf("%s: %d flushes, want %d", put.name, flushes.Load(), count)
 			}
 		}
-		s.options.Shared, s.options.FastCommits = !system.Windows, false // a new file needs no option
+		s.options.Shared = !system.Windows
 		s.do(t, stepOpen())
 		want(1, s, stepPut(1, 1000))
 		want(1, s, stepUpload([]byte("unnamed")))
@@ -150,8 +92,7 @@ func TestHowOftenASmallPutFlushes(t *testing.T) {
 			defer guest.close()
 			want(1, guest, stepPut(3, 1000))
 		}
-		s.do(t, stepFastCommits(false))
-		want(2, s, stepPut(8, 1000))
+		want(1, s, stepPut(8, 1000))
 		want(1, s, stepPut(1, 1000)) // whose content is stored
 	})
 }
@@ -160,12 +101,10 @@ func TestHowOftenASmallPutFlushes(t *testing.T) {
 func TestSmallCommitsSurviveEveryPowerCut(t *testing.T) {
 	need.NoRace(t)
 	need.SlowUnderWine(t)
-	withFastCommits(t, func(t *testing.T, _ *session) {
+	plainAndEncrypted(t, func(t *testing.T, _ *session) {
 		steps := []step{stepOpen()}
 		between := map[int][]step{
 			4:  {stepForget(1), stepCompact()},
-			9:  {stepFastCommits(false)},
-			11: {stepFastCommits(true)},
 			16: {stepForget(1), stepClose(), stepOpen()},
 			20: {stepPut(200, 100_000), stepAbandon(noise.Bytes(1, 10))},
 		}
@@ -204,7 +143,6 @@ func (r *recording) verifyUnwritten(t *testing.T, im image, first, last int) err
 	if err != nil || !report.Lossless() {
 		return fmt.Errorf("salvage: %+v, %w", report, err)
 	}
-	fast := make(map[bool]bool)
 	for _, suffix := range []string{"", ".backup", ".saved"} {
 		s := newSession(path + suffix)
 		s.options.ReadOnly = true
@@ -216,10 +154,9 @@ func (r *recording) verifyUnwritten(t *testing.T, im image, first, last int) err
 		if err == nil && suffix == "" {
 			err = s.db.Backup(t.Context(), path+".backup", nil)
 		}
-		fast[hasFastCommits(t, s.db)] = true
 		err = errors.Join(err, checkClean(s.db))
-		if err != nil || len(fast) > 1 || !slices.Contains(r.states[first:last+1], state) {
-			return fmt.Errorf("db%s (the option: %v) holds\n%s\n%w", suffix, fast, state, err)
+		if err != nil || !slices.Contains(r.states[first:last+1], state) {
+			return fmt.Errorf("db%s holds\n%s\n%w", suffix, state, err)
 		}
 	}
 	return nil
@@ -227,7 +164,7 @@ func (r *recording) verifyUnwritten(t *testing.T, im image, first, last int) err
 
 // After a failed flush, the kernel may drop what it could not write.
 func TestAFailedFlushLosesNoFastCommit(t *testing.T) {
-	withFastCommits(t, func(t *testing.T, s *session) {
+	plainAndEncrypted(t, func(t *testing.T, s *session) {
 		var tape recorder
 		var failing atomic.Bool
 		access.SetHook(&s.options, func(op container.Op, do func() error) error {
@@ -254,7 +191,7 @@ func TestAFailedFlushLosesNoFastCommit(t *testing.T) {
 				kit.Must(t, errorOf(file.WriteAt(op.data, op.offset)))
 			}
 		}
-		for _, next := range []step{stepPut(4, 500), stepPut(3, 100_000), stepFastCommits(false)} {
+		for _, next := range []step{stepPut(4, 500), stepPut(3, 100_000), {"dropping the copies", dropCopies}} {
 			s.do(t, next)
 			state, err := stateOf(s.db, s.payloads)
 			r := recording{steps: []step{next}, states: []string{state}, payloads: s.payloads}
@@ -264,7 +201,7 @@ func TestAFailedFlushLosesNoFastCommit(t *testing.T) {
 }
 
 func TestFastCommitsHideNoMissingLogAndNoShortFile(t *testing.T) {
-	withFastCommits(t, func(t *testing.T, s *session) {
+	plainAndEncrypted(t, func(t *testing.T, s *session) {
 		var tape recorder
 		access.SetHook(&s.options, tape.hook)
 		s.do(t, stepOpen(), stepClose(), stepOpen(), stepPut(1, 500), stepPut(2, 500))
@@ -284,7 +221,7 @@ func TestFastCommitsHideNoMissingLogAndNoShortFile(t *testing.T) {
 }
 
 func TestANewFileIsRefusedWithoutItsLogAfterAPowerCut(t *testing.T) {
-	withFastCommits(t, func(t *testing.T, s *session) {
+	plainAndEncrypted(t, func(t *testing.T, s *session) {
 		var tape recorder
 		access.SetHook(&s.options, tape.hook)
 		s.do(t, stepOpen(), stepPut(1, 500), stepPut(2, 500))
@@ -325,37 +262,8 @@ func TestTheTestsOfFastCommitsCatchPlantedBugs(t *testing.T) {
 	for test, bug := range map[string]plant.Bug{
 		"TestSmallCommitsSurviveEveryPowerCut": {File: carried, Right: "copies != nil || t.skipsFlush", Wrong: "t.skipsFlush"},
 		"TestAFailedFlushLosesNoFastCommit":    {File: carried, Right: "Flush(copies)", Wrong: "Flush(nil)"},
-		"TestAnEraseLeavesNoCarriedCopy":       {File: carried, Right: " && !t.cacheInvalidation.all", Wrong: ""},
+		"TestAnEraseLeavesNoCarriedCopy":       {File: carried, Right: "mayCarry := !t.cacheInvalidation.all && ", Wrong: "mayCarry := "},
 	} {
 		t.Run(test, func(t *testing.T) { bug.Check(t, test) })
-	}
-}
-
-func TestWorkersThatStartTogetherGetFastCommits(t *testing.T) {
-	need.NotOnWindows(t, "it needs guests")
-	path := filepath.Join(need.FastDir(t), "db")
-	without := &stardust.Options{Shared: true}
-	access.CreateWithoutFastCommits(without)
-	holder, _, err := stardust.OpenTree(path, without)
-	kit.Must(t, err)
-	reader := openUntilTheEnd(t, path, &stardust.Options{ReadOnly: true})
-	turn := holder.Tree().NewBatch(&stardust.BatchOptions{Exclusive: true})
-	var log bytes.Buffer
-	options := &stardust.Options{Shared: true, FastCommits: true, LockTimeout: time.Minute}
-	options.Logger = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	workers := make([]*stardust.DB, 4)
-	var all sync.WaitGroup
-	for i := range workers {
-		all.Go(func() { workers[i] = openUntilTheEnd(t, path, options) })
-	}
-	all.Wait()
-	kit.Must(t, turn.WriteFile("f", []byte("carried"), nil), errorOf(turn.Commit()), holder.Close())
-	wantWrites(t, workers[0])
-	if !hasFastCommits(t, reader) || log.Len() > 0 {
-		t.Errorf("it is off, or the log says: %s", &log)
-	}
-	kit.Must(t, workers[1].SetFastCommits(t.Context(), false), checkClean(reader))
-	if hasFastCommits(t, reader) {
-		t.Error("it stays on")
 	}
 }

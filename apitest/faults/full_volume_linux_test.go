@@ -13,8 +13,12 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/ncruces/go-sqlite3"
+
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/db/core"
+	"github.com/stardustdb/stardust/internal/storage/container"
+	"github.com/stardustdb/stardust/internal/storage/seal"
 	"github.com/stardustdb/stardust/internal/testing/access"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
@@ -212,12 +216,11 @@ func fillAndFree(t *testing.T, seed uint64, kind string) {
 	toss := func() bool { return v.random.IntN(2) == 0 }
 	maintains, restarts, othersFill, erases := seed%2 == 0, toss(), toss(), toss()
 	isEncrypted := toss()
-	if toss() {
-		t.Setenv(slowVariable, "1")
-	}
+	isOld := toss() && restarts && kind == "tmpfs"
 	v.options = sweepOptions(isEncrypted)
-	t.Logf("maintains: %v, restarts: %v, others fill: %v, erases: %v", maintains, restarts, othersFill, erases)
+	t.Logf("maintains: %v, restarts: %v, others fill: %v, erases: %v, old: %v", maintains, restarts, othersFill, erases, isOld)
 	v.open()
+	sealing := access.Engine(v.db).Container.Sealing()
 	v.storeVideos()
 	stop := func() {}
 	if maintains {
@@ -233,6 +236,10 @@ func fillAndFree(t *testing.T, seed uint64, kind string) {
 		}
 	}
 	_, free := v.space()
+	if isOld {
+		v.leaveFree(1 << 20)
+		v.lowerToVersion7(sealing)
+	}
 	hasReserve := maintains && !restarts
 	switch {
 	case hasReserve && othersFill:
@@ -260,6 +267,19 @@ func fillAndFree(t *testing.T, seed uint64, kind string) {
 		t.Fatal("there is still no room")
 	}
 	kit.Must(t, checkClean(v.db), v.db.Close())
+}
+
+// lowerToVersion7 gives the closed database the tables that releases 0.4 to 0.10 create.
+func (v *volume) lowerToVersion7(sealing *container.Sealing) {
+	options := container.Options{}
+	if sealing != nil {
+		options.Credentials = &seal.Credentials{Key: &sealing.Key}
+	}
+	c, err := container.Open(filepath.Join(v.dir, "db"), options)
+	kit.Must(v.T, err)
+	conn, err := sqlite3.Open(c.DSN())
+	kit.Must(v.T, err)
+	kit.Must(v.T, conn.Exec(`DROP TABLE carried; PRAGMA user_version = 7`), conn.Close(), c.Close())
 }
 
 func TestARefusedWriteGivesItsRoomBack(t *testing.T) {

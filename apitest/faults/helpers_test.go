@@ -24,7 +24,7 @@ func longTests() bool { return os.Getenv("STARDUST_LONG") != "" }
 
 // withObjects returns options that turn on the objects plugin, which has the tree.
 func withObjects() *stardust.Options {
-	return withWantedCommits(&stardust.Options{Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}})
+	return &stardust.Options{Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}}
 }
 
 // hooked returns such options with a hook, which sees every change on its way to the disk.
@@ -85,7 +85,7 @@ type session struct {
 func newSession(path string) *session {
 	return &session{
 		path:     path,
-		options:  *withWantedCommits(&stardust.Options{Plugins: withObjects().Plugins, Encryption: encryptionOfTests()}),
+		options:  stardust.Options{Plugins: withObjects().Plugins, Encryption: encryptionOfTests()},
 		payloads: make(map[stardust.Digest][]byte),
 	}
 }

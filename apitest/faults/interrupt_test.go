@@ -111,7 +111,7 @@ func (in interruption) at(t *testing.T, last int64) int64 {
 		c.db = openUntilTheEnd(t, path, optionsFor(in.call))
 	}
 
-	if wantsFastCommits() && in.call != "pull" { // so that the call meets a copy
+	if in.call != "pull" { // so that the call meets a copy
 		wantWrites(t, c.db)
 	}
 	counting.Store(true)
@@ -351,7 +351,7 @@ var longCalls = map[string]longCall{
 // optionsFor returns those of a process that makes a call, or holds its file.
 func optionsFor(call string) *stardust.Options {
 	options := &stardust.Options{Shared: !longCalls[call].holderOnly, LockTimeout: time.Minute}
-	withWantedCommits(options).Encryption = encryptionOfTests()
+	options.Encryption = encryptionOfTests()
 	if call == "a change of keys" {
 		options.Encryption = &stardust.Encryption{Passphrase: "first"}
 		access.CheapenKeys(options)

@@ -15,15 +15,16 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/container"
 	"github.com/stardustdb/stardust/internal/testing/access"
 	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 const rotten = "this content will rot"
 
 // crashedWithRot returns what a kill leaves of a plain database whose file "rotten" has a
-// damaged byte. The kill comes before or after the last commit is noted in the file.
-func crashedWithRot(t *testing.T, noted bool) (im image, acked *ledger) {
+// damaged byte. The kill comes before or after the last commit is noted in the file. The last files end with the padding.
+func crashedWithRot(t *testing.T, noted bool, padding ...byte) (im image, acked *ledger) {
 	t.Helper()
-	s, acked := newSession(filepath.Join(need.FastDir(t), "db")), &ledger{prefix: "file"}
+	s, acked := newSession(filepath.Join(need.FastDir(t), "db")), &ledger{prefix: "file", padding: padding}
 	s.options.Encryption = nil
 	take := func() {
 		im.main, _ = os.ReadFile(s.path)
@@ -101,9 +102,8 @@ func TestOldDamageAndACrashLockNobodyOut(t *testing.T) {
 }
 
 func TestATornCopyOpensToBeHealed(t *testing.T) {
-	t.Setenv(slowVariable, "1") // a fast commit has its content in the log
-	im, acked := crashedWithRot(t, false)
-	last := acked.acked[1]
+	im, acked := crashedWithRot(t, false, noise.Bytes(1, 20_000)...) // a fast commit would have the content in the log
+	last := acked.acked[1] + string(acked.padding)
 	im.main = bytes.Replace(im.main, []byte("uhis content"), []byte("this content"), 1)
 	im.main[bytes.LastIndex(im.main, []byte(last))] ^= 1
 	s := plainSession(t, im)

@@ -115,7 +115,7 @@ func (c witnessCase) run(t *testing.T) (moments, operations int) {
 	tell("open shared")
 	tell(fmt.Sprint("holes ", c.holes))
 	reading, sharing := sweepOptions(c.encrypted), sweepOptions(c.encrypted)
-	reading.ReadOnly, reading.FastCommits, sharing.Shared, sharing.LockTimeout = true, false, true, time.Minute
+	reading.ReadOnly, sharing.Shared, sharing.LockTimeout = true, true, time.Minute
 	// One of the guests takes over, and the other stays a guest. The sleeper is asked only at the start and at the end.
 	witnesses := []*stardust.DB{openUntilTheEnd(t, path, sharing), openUntilTheEnd(t, path, sharing), openUntilTheEnd(t, path, reading)}
 	sleeper := openUntilTheEnd(t, path, reading)

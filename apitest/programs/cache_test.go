@@ -130,6 +130,7 @@ func changeSomething(t *testing.T, r *rand.Rand, db *stardust.DB, step int) stri
 		return "a compaction"
 	case 5:
 		write(t, tree, at, content)
+		ok(t, errorOf(db.Compact(ctx, nil))) // which drops the copy that would mend the damage
 		wantContent(t, tree, at, content)
 		damage(t, infoOf(t, db).Path, []byte(content))
 		wantCode(t, errorOf(tree.ReadFile(at)), "evaluation_failed") // although its rows are cached
@@ -150,7 +151,7 @@ func TestEveryReaderSeesWhatWasAcknowledged(t *testing.T) {
 	r, path, bucket, replicaPath := rand.New(rand.NewPCG(seed, 0)), newPath(t), memory.New(nil), newPath(t)
 	var ticks atomic.Int64 // a guest's forget waits for commits to age
 	options := &stardust.Options{Shared: true, Now: func() time.Time { return time.Unix(1e9+ticks.Add(10), 0) }}
-	holder, _ := openAt(t, path, withoutFastCommits(options)) // whose copy would mend the content that a step damages
+	holder, _ := openAt(t, path, options)
 	guest, _ := openAt(t, path, options)
 	uncached, _ := openAt(t, path, &stardust.Options{ReadOnly: true, MemoryBudget: 1})
 	known := []stardust.Record{write(t, holder.Tree(), "/a/f", "first")}

@@ -65,14 +65,11 @@ func erase(t *testing.T, db *stardust.DB, path string, options *stardust.EraseOp
 }
 
 func TestAnEraseLeavesNoByteInTheFileOrTheBucket(t *testing.T) {
-	for _, role := range []string{"alone", "alone without fast commits", "holder", "guest", "successor"} {
+	for _, role := range []string{"alone", "holder", "guest", "successor"} {
 		t.Run(role, func(t *testing.T) {
-			options := &stardust.Options{Shared: !strings.HasPrefix(role, "alone")}
+			options := &stardust.Options{Shared: role != "alone"}
 			if options.Shared {
 				need.NotOnWindows(t, need.NoGuests)
-			}
-			if role == "alone without fast commits" {
-				options = withoutFastCommits(options)
 			}
 			t.Parallel()
 			path, bucket := newPath(t), t.TempDir()

@@ -20,11 +20,11 @@ import (
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
-// These statements leave a file as older releases do.
+// These statements leave a file without an index, or with one that has fallen behind.
 const (
 	dropAttributeIndex = `DROP INDEX attribute_value; DROP INDEX attribute_long_value;`
-	dropElementIndex   = `DROP TABLE element; DROP TABLE element_anchor; DELETE FROM setting WHERE name = CAST('elements' AS BLOB);`
-	forgetAsOlder      = `INSERT OR REPLACE INTO setting SELECT * FROM setting WHERE name = CAST('forgot' AS BLOB);`
+	dropElementIndex   = `DROP TABLE element; DELETE FROM setting WHERE name = CAST('elements' AS BLOB);`
+	emptyElementIndex  = `DELETE FROM element; DELETE FROM setting WHERE name = CAST('elements' AS BLOB);`
 	// The commits between these two do not reach the element index.
 	saveElementIndex = `CREATE TABLE saved AS SELECT * FROM element;
 		CREATE TABLE saved_state AS SELECT * FROM setting WHERE name = CAST('elements' AS BLOB);`

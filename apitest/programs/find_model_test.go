@@ -394,7 +394,7 @@ func (m *findModel) upset(step int, db *stardust.DB, file string) *stardust.DB {
 	case 4:
 		reopenAfter(dropAttributeIndex)
 	case 5:
-		reopenAfter(pick(m, dropElementIndex, forgetAsOlder))
+		reopenAfter(pick(m, dropElementIndex, emptyElementIndex))
 	case 6:
 		reopenAfter(dropAttributeIndex + dropElementIndex)
 	case 7, 8:

@@ -170,7 +170,7 @@ export interface OpenOptions {
   /** In bytes. */
   memoryBudget?: number;
   compression?: "none" | "zstd";
-  /** Lets small commits flush the disk once. A new file has it unless this is false, and an existing file keeps its setting unless this is given. Release 0.7 refuses a file that has it. */
+  /** Has no effect, because every small commit flushes the disk only once. */
   fastCommits?: boolean;
   /** Lets reads by path go by the checksums of blocks, which is far quicker for a part of a large file. */
   checksumReads?: boolean;

@@ -77,10 +77,10 @@ class Errors(Case):
 
 
 class Options(Case):
-    def test_the_file_keeps_fast_commits_until_an_open_ends_them(self):
-        for option, expected in (None, True), (False, None), (None, None), (True, True), (None, True):
+    def test_fast_commits_are_on_whatever_the_option_says(self):
+        for option in False, None, True:
             with self.open(fast_commits=option) as db:
-                self.assertEqual(db.info().get("fastCommits"), expected)
+                self.assertIs(db.info()["fastCommits"], True)
 
     def test_aio_takes_both(self):
         async def use():

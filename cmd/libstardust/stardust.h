@@ -270,10 +270,7 @@ stardust_status stardust_document_release(stardust_document document);
  *   maintain      true applies the stored policy until the database is closed;
  *                 see stardust_db_set_retention.
  *   compression   none or zstd, for new content
- *   fastCommits   true lets small commits flush the disk once, and they are as durable.
- *                 A new file has it. A file keeps it until an open says false, and
- *                 release 0.7 refuses it meanwhile. Beside such a process it stays off,
- *                 with a warning in the log.
+ *   fastCommits   has no effect: every small commit flushes the disk only once
  *   checksumReads true lets reads by path go by the checksums of blocks, and hash no
  *                 whole chunks (docs/services.md).
  *   encryption    {passphrase "..." identities [...] recipients [...]}: a new file

@@ -7,36 +7,21 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
 
+// newFastCommitsCommand returns the command that scripts run to turn fast commits on. Opening the file for writing does that.
 func newFastCommitsCommand(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use:   "fast-commits FILE [on|off]",
-		Short: "Show or change whether small commits flush once",
-		Long: `Show or change the file's option fast_commits. With it, a small commit flushes the
-disk once instead of twice, and is as durable. A new file has it.
-
-The option raises the format of the tables while it is on. If an older release must use
-the file, read docs/design/compatibility.md.`,
+		Use:     "fast-commits FILE on",
+		Short:   "Upgrade a file of an earlier release, as any write does",
+		Long:    `Upgrade a file of an earlier release, as any write does. Every upgraded file has fast commits.`,
 		Example: `  stardust fast-commits photos.stardust on`,
 		Args:    requireArguments(1, 2),
-		GroupID: groupCare,
+		Hidden:  true,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ctx := cmd.Context()
-			if len(args) == 1 {
-				return e.Read(ctx, args[0], nil, func(s *open.Session) error { return printFastCommits(e, s) })
+			if len(args) == 1 || args[1] != "on" {
+				return ui.Usagef("fast commits are always on, so the only setting is on")
 			}
-			if args[1] != "on" && args[1] != "off" {
-				return ui.Usagef("unknown setting %s; use on or off", ui.Quote(args[1]))
-			}
-			return e.Write(ctx, args[0], false, func(s *open.Session) error { return s.DB.SetFastCommits(ctx, args[1] == "on") })
+			return e.Write(cmd.Context(), args[0], false, func(*open.Session) error { return nil })
 		},
 		ValidArgsFunction: complete(e, completeFile),
 	}
-}
-
-func printFastCommits(e *env, s *open.Session) error {
-	info, err := s.DB.Info()
-	if err == nil {
-		e.Println(map[bool]string{true: "on", false: "off"}[info.FastCommits])
-	}
-	return err
 }

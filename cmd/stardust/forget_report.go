@@ -35,9 +35,6 @@ func (f *forgetCommand) printNotices(e *env, report *stardust.PurgeReport) {
 	for _, path := range report.Policies {
 		e.Warn("warning: the policy of %s %s with its path; forget --in PATH --save stores one again", ui.Quote(path), f.didOrWould("went", "would go"))
 	}
-	if report.BarsOldReleases {
-		e.Warn("warning: a file had moved into the purged directory and out again, so forgets, purges and policies %s release 0.8 or later", f.didOrWould("now need", "would need"))
-	}
 }
 
 // reportRest lists what a forget could not delete, and returns the error that stands for it. A dry run ignores that error.

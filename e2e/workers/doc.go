@@ -1,3 +1,3 @@
 // Package workers tests a service whose processes share one database: they are restarted under load,
-// run in namespaces of their own, and are upgraded one at a time.
+// and run in namespaces of their own.
 package workers

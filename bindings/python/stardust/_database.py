@@ -132,7 +132,7 @@ class Database(Writable):
         write_timeout: How many seconds a write may wait. It then raises TimeoutError, and has changed nothing.
             If it may have been made, it raises an Error with the code unknown_outcome instead.
         maintain: Applies the policy of `set_retention` in the background. Of several processes, one does the work.
-        fast_commits: Lets a small commit flush the disk once, which is as durable. None keeps the file's setting, and a new file has it.
+        fast_commits: Has no effect, because every small commit flushes the disk only once.
         checksum_reads: Lets a read verify only the checksums of its blocks, which is faster than hashing whole chunks.
 
     Raises:

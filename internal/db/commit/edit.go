@@ -131,7 +131,7 @@ func (p *Plan) planEdit(e *Edit) (catalog.Node, error) {
 		p.reads.Everything = true
 		return catalog.Node{}, e.requireUnchanged(&p.tx.View)
 	}
-	return catalog.Node{}, tree.Refuse(tree.Invalid, "edits of kind %d are unknown; upgrade the process that holds the database", e.Verb)
+	return catalog.Node{}, tree.Refuse(tree.Invalid, "edits of kind %d are unknown", e.Verb)
 }
 
 // refusalError returns a refusal whose message names the target and continues with why.

@@ -459,7 +459,7 @@ func (q *Queue) usesFastCommit(group []*request) bool {
 			bytes += cmp.Or(r.RecordBytes, maxFastCommitBytes)
 		}
 	}
-	return bytes < maxFastCommitBytes && q.catalog.HasFastCommits() && !q.HasUpstream()
+	return bytes < maxFastCommitBytes && !q.HasUpstream()
 }
 
 // awaitFlush returns nil once the chunks that a group publishes are durable.

@@ -147,7 +147,11 @@ func openShared(path string, o Options) (*DB, error) {
 	if !db.initialEngine.Catalog.IsLiveReplica() {
 		return nil, cmp.Or(db.Close(), refusal)
 	}
-	return db.joinHolder(time.Second)
+	db, err = db.joinHolder(time.Second)
+	if errors.Is(err, engine.ErrOutdatedHolder) {
+		return nil, refusal // which names that process
+	}
+	return db, err
 }
 
 // openOrJoin opens a file as a guest if the file has a holder that admits this process. Otherwise it opens the file

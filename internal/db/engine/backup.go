@@ -81,6 +81,9 @@ func (b *backup) write(ctx context.Context, target *File) error {
 	if err != nil {
 		return err
 	}
+	if err := copied.Migrate(ctx); err != nil {
+		return errors.Join(err, copied.Close())
+	}
 	err = runWhileCheckingTables(ctx, copied, func(ctx context.Context) error {
 		err := copied.Write(ctx, func(tx *catalog.Tx) error {
 			return cmp.Or(tx.DropRetainedRowsExcept(catalog.RetainedRows{}), tx.DiscardRecordCopies())

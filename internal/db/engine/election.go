@@ -72,6 +72,14 @@ func (el *Election) Run() error {
 	})
 	locked, isLocked := errors.AsType[*container.LockedError](err)
 	if isLocked && unanswered != nil && container.AcceptsGuests(el.Path, el.GuestRank) {
+		if errors.Is(unanswered, ErrOutdatedHolder) {
+			who := "its holder"
+			if locked.Holder.PID != 0 {
+				who = fmt.Sprintf("its holder, process %d,", locked.Holder.PID)
+			}
+			message := who + " is of an earlier release of Stardust; stop that process, and all others of that release that use the file"
+			return &status.Error{Status: status.Conflict, Code: status.CodeInUse, Message: message, Err: locked}
+		}
 		return &status.Error{
 			Status: status.Conflict, Code: status.CodeInUse, Err: fmt.Errorf("%w (%s)", locked, unanswered.Error()),
 			Message: "its holder admits other processes, but has not answered this one; it may be stopped or overloaded",

@@ -29,7 +29,7 @@ func openEngine(t *testing.T, path string, readOnly bool, now func() time.Time) 
 
 func TestAGuestErasesThroughAnyHolder(t *testing.T) {
 	need.NotOnWindows(t, need.NoGuests)
-	for _, kind := range []string{"today's", "one that knows no erase", "one that ends before it answers"} {
+	for _, kind := range []string{"one that answers", "one that ends before it answers"} {
 		t.Run(kind, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "db")
 			now := func() time.Time { return time.Unix(0, 0) }
@@ -43,16 +43,13 @@ func TestAGuestErasesThroughAnyHolder(t *testing.T) {
 			first, err := holder.Listen(host.Container, container.RankAny, messageVersion, nil, func(excuse func()) (holder.Handler[message], func()) {
 				v := &guestSession{engine: host, toStatusError: explain, skipShutdownWait: excuse, unprotectUploads: host.ProtectUploads()}
 				return func(ctx context.Context, call *holder.Call[message], m *message) {
-					switch {
-					case m.Op == opHello && kind == "one that knows no erase":
-						call.Send(&message{Op: opHello, TakesEdits: true, TakesDecisions: true})
-					case m.Op == opErase && kind == "one that ends before it answers":
-						_, _ = v.erase(ctx, call, m)
-						_, _ = guest.guest.link.ask(ctx, &message{Op: opHello}) // whose answer follows the plan
-						end()
-					default:
+					if m.Op != opErase || kind == "one that answers" {
 						v.handle(ctx, call, m)
+						return
 					}
+					_, _ = v.erase(ctx, call, m)
+					_, _ = guest.guest.link.ask(ctx, &message{Op: opHello}) // whose answer follows the plan
+					end()
 				}, v.end
 			})
 			kit.Must(t, err)
@@ -92,8 +89,8 @@ func TestAGuestErasesThroughAnyHolder(t *testing.T) {
 			}})
 			kit.Must(t, err)
 			_, err = guest.Forget(t.Context(), ForgetOptions{UsesStoredRules: true})
-			if (err != nil) != (kind == "one that knows no erase") {
-				t.Errorf("a forget in an interrupted history: %v", err)
+			if err != nil {
+				t.Errorf("a forget by the policy that a purge of release 0.12 has left: %v", err)
 			}
 		})
 	}

@@ -32,9 +32,7 @@ func (e *Engine) retryWithDiskReserve(write func() error) error {
 		defer takeBack()
 		defer func() { _ = e.emptyWAL() }() // after a failure, the reserve is refilled later
 	}
-	e.returnFreeSpace()
-	_, err = e.Catalog.WithEmptyWAL(context.Background(), e.Container.PunchSparePages)
-	if isDiskFull(err) { // an earlier release has committed more than the file has room for, and err says how much
+	if err := e.returnUnusedSpace(); err != nil {
 		return err
 	}
 	err = write()
@@ -47,6 +45,30 @@ func (e *Engine) retryWithDiskReserve(write func() error) error {
 	}
 	_ = e.emptyWAL() // as above
 	return write()
+}
+
+// retryWithUnusedSpace calls write. If the disk is full, it gives back the space that the file does not use, and calls
+// write again.
+func (e *Engine) retryWithUnusedSpace(write func() error) error {
+	err := write()
+	if !isDiskFull(err) {
+		return err
+	}
+	if err := e.returnUnusedSpace(); err != nil {
+		return err
+	}
+	return write()
+}
+
+// returnUnusedSpace gives the file's free space, SQLite's WAL and the spare pages back to the disk, as far as that is
+// possible. It fails only if the WAL of an earlier release has more than the file has room for.
+func (e *Engine) returnUnusedSpace() error {
+	e.returnFreeSpace()
+	_, err := e.Catalog.WithEmptyWAL(context.Background(), e.Container.PunchSparePages)
+	if isDiskFull(err) {
+		return err
+	}
+	return nil
 }
 
 // emptyWAL gives the space of SQLite's WAL back to the disk, unless a reader uses the WAL.

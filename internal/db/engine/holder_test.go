@@ -9,11 +9,8 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/internal/db/commit"
-	"github.com/stardustdb/stardust/internal/db/holder"
-	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 	"github.com/stardustdb/stardust/internal/storage/container"
-	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -80,41 +77,5 @@ func TestAReceiptOfANodeThatIsGoneDoesNotNameTheRoot(t *testing.T) {
 	result, _, err := r.read(e.Catalog, false)
 	if !errors.Is(err, errResultGone) {
 		t.Errorf("%+v, %v", result, err)
-	}
-}
-
-func TestAGuestThatAsksForNoTurnsGetsOneAfterAConflict(t *testing.T) {
-	host, guest := holderAndGuest(t)
-	conn, err := holder.Dial[message](t.Context(), guest.Container, container.RankAny, messageVersion)
-	kit.Must(t, err)
-	defer conn.Close()
-	present, _, _ := guest.guest.link.connOrSearch()
-	old := &holderConn{Conn: conn}
-	// apply sends a batch, and reports whether others then have to wait.
-	apply := func(from *holderConn, verb commit.Verb, expected int64) bool {
-		edit := commit.Edit{Verb: verb, At: commit.Target{Names: []string{"d"}, ByPath: true}, Expected: expected}
-		_, err := from.ask(t.Context(), &message{Op: opApplyChange, Change: &guestChange{Edits: commit.Edits{List: []commit.Edit{edit}, Together: true}}})
-		if tree.ReasonOf(err) != tree.Stale {
-			kit.Must(t, err)
-		}
-		ended, cancel := context.WithCancel(t.Context())
-		cancel()
-		turn, err := host.TakeTurn(ended, 0)
-		if err == nil {
-			turn.End()
-		}
-		return err != nil
-	}
-	if apply(old, commit.Require, 99) {
-		t.Error("it has a turn, although no batch has asked for one")
-	}
-	if apply(present, commit.Require, 99) {
-		t.Error("a guest that can ask has a turn")
-	}
-	if !apply(old, commit.Require, 99) {
-		t.Error("it has no turn")
-	}
-	if apply(old, commit.Mkdir, 0) {
-		t.Error("its next try has not ended the turn")
 	}
 }

@@ -4,8 +4,6 @@ import (
 	"errors"
 	"io"
 	"net"
-	"reflect"
-	"slices"
 	"testing"
 
 	"github.com/stardustdb/stardust/internal/testing/kit"
@@ -26,17 +24,5 @@ func TestACallKnowsWhetherAnyOfItWasSent(t *testing.T) {
 		}
 		call.Close()
 		conn.Close()
-	}
-}
-
-// Gob matches fields by name, so the processes of earlier releases need these names.
-func TestFramesKeepTheirFieldNames(t *testing.T) {
-	var fields []string
-	for field := range reflect.TypeFor[frame[string]]().Fields() {
-		fields = append(fields, field.Name+" "+field.Type.String())
-	}
-	want := []string{"Call uint64", "First bool", "Cancel bool", "Message *string"}
-	if !slices.Equal(fields, want) {
-		t.Errorf("a frame has %q, want %q", fields, want)
 	}
 }

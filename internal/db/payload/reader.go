@@ -113,8 +113,8 @@ func (r *Reader) singleChunkSpan() chunkSpan {
 	return chunkSpan{row: r.singleChunk.ID, size: r.singleChunk.Size, cachedRow: r.singleChunk}
 }
 
-// explainIfForgotten turns a damage error into ErrForgotten if the payload no longer exists. That happens when a
-// process of release 0.4 or earlier, which ignores the pins of open payloads, forgets a payload that is being read.
+// explainIfForgotten turns a damage error into ErrForgotten if the payload no longer exists. That happens if a
+// forget has missed the pin of a payload that is being read.
 // Other errors are returned unchanged.
 func (s *Store) explainIfForgotten(ctx context.Context, p *catalog.Payload, err error) error {
 	if !IsDamage(err) {

@@ -81,9 +81,6 @@ type Rules struct {
 	// In has the policies that override the general one at and beneath a path. Paths begin with
 	// a slash, and only the root's ends with one. The longest path that fits holds.
 	In map[string]Policy `json:"in,omitempty"`
-	// Interrupted says that a purge has left a file missing between two of its versions. A forget by a release up
-	// to 0.7 would damage that history. Those refuse rules with a member that they do not know, and so forget nothing.
-	Interrupted bool `json:"needsRelease0.8,omitempty"`
 }
 
 // Empty reports whether there is no policy at all.

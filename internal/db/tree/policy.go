@@ -19,14 +19,18 @@ func StoredRules(v *catalog.View) (retain.Rules, error) {
 	return parseRules(annotation.Value)
 }
 
-func parseRules(text []byte) (rules retain.Rules, err error) {
+func parseRules(text []byte) (retain.Rules, error) {
+	var stored struct {
+		retain.Rules
+		Ignored bool `json:"needsRelease0.8"` // stored by purges up to release 0.12; it is no rule
+	}
 	decoder := json.NewDecoder(bytes.NewReader(text))
 	decoder.DisallowUnknownFields()
-	if err := decoder.Decode(&rules); err != nil {
+	if err := decoder.Decode(&stored); err != nil {
 		return retain.Rules{}, &status.Error{
 			Status: status.InvalidArgument, Code: status.CodeNewerFormat,
 			Message: "the stored retention policy is of a newer release", Err: err,
 		}
 	}
-	return rules, nil
+	return stored.Rules, nil
 }

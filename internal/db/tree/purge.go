@@ -1,7 +1,6 @@
 package tree
 
 import (
-	"encoding/json"
 	"maps"
 	"slices"
 	"strings"
@@ -18,8 +17,6 @@ type Purge struct {
 	Nodes int64
 	// Outside has the other paths of those files, each with the last version that had it.
 	Outside map[string]PathVersion
-	// Interrupts says that one of those files is missing between two versions that stay.
-	Interrupts bool
 	// Paths are all that the purged versions had, sorted; Others are the ones that do not match.
 	Paths, Others []string
 	// Namesakes are those of Others that a node which stays has had too, and may be another version.
@@ -31,8 +28,6 @@ type Purge struct {
 	Annotations map[catalog.AnnotationID][]byte
 	// Record is the next value of catalog.AttributePurged.
 	Record []byte
-	// Rules, if not nil, is the next value of AttributePolicy; see retain.Rules.Interrupted.
-	Rules []byte
 
 	// The last revision and the last forget that it has seen.
 	after            int64
@@ -148,15 +143,11 @@ func FindPurge(v *catalog.View, of *Selection, earlier *Purge) (*Purge, error) {
 	}
 	p.Namesakes = slices.Sorted(maps.Keys(found))
 	p.Policies = scrubber.policies
-	if p.Interrupts && !scrubber.rules.Interrupted {
-		scrubber.rules.Interrupted = true
-		p.Rules, _ = json.Marshal(scrubber.rules) // never fails
-	}
 	p.Record, err = p.record(s, of, scrubber)
 	return p, err
 }
 
-// findPaths returns the paths of the versions that go, and whether each matches. It sets Nodes, Outside and Interrupts.
+// findPaths returns the paths of the versions that go, and whether each matches. It sets Nodes and Outside.
 func (p *Purge) findPaths(all map[int64][]occupant, of *Selection) (map[string]bool, error) {
 	paths := make(map[string]bool)
 	goes := func(o occupant) bool { return p.Takes(o.Entity, o.Revision) }
@@ -165,13 +156,10 @@ func (p *Purge) findPaths(all map[int64][]occupant, of *Selection) (map[string]b
 			continue
 		}
 		p.Nodes++
-		stayed := false
-		for i, o := range occupants {
+		for _, o := range occupants {
 			at := "/" + o.path
 			switch {
 			case !goes(o):
-				returns := stayed && goes(occupants[i-1])
-				p.Interrupts, stayed = p.Interrupts || returns, true
 				if o.Since > p.Outside[at].Since {
 					p.Outside[at] = *o.PathVersion
 				}

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/stardustdb/stardust/internal/db/retain"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
@@ -19,8 +18,7 @@ type annotationPurge struct {
 	paths       map[string]bool // of the purged nodes, and those found here
 	shared      map[string]bool // those of paths that a node which stays has had too
 	annotations map[catalog.AnnotationID][]byte
-	policies    []string     // the paths whose present policies go
-	rules       retain.Rules // the present ones, without those
+	policies    []string // the paths whose present policies go
 }
 
 // takes reports whether a path, with a slash in front, is purged. An annotation may name a path that no revision
@@ -58,10 +56,6 @@ func (p *annotationPurge) find(v *catalog.View, rows []RunRow) (err error) {
 		return err
 	}
 	p.policies = slices.DeleteFunc(slices.Sorted(maps.Keys(rules.In)), func(name string) bool { return !p.takes(name, true) })
-	p.rules = rules
-	for _, name := range p.policies {
-		delete(p.rules.In, name)
-	}
 	var bad error
 	err = v.AttributeRows(catalog.Root, AttributePolicy, func(a *catalog.AttributeRow) bool {
 		bad = p.scrubRules(a)

@@ -40,8 +40,8 @@ const (
 type controlFile struct {
 	Address string `json:"address"`
 	Token   string `json:"token"`
-	// Remotes are the mirror's identity and its upstream, as remoteName spells them. Release 0.5 writes none.
-	Remotes []string `json:"remotes,omitempty"`
+	// Remotes are the mirror's identity and its upstream, as remoteName spells them.
+	Remotes [2]string `json:"remotes"`
 }
 
 // remoteName returns a remote's identity without credentials and without a slash at the end. The
@@ -69,7 +69,7 @@ func Serve(ctx context.Context, m *mirror.Mirror, dir string, logger *slog.Logge
 		return func() {}
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	remotes := []string{remoteName(m.Handle().Identity()), remoteName(m.Handle().Remote().String())}
+	remotes := [2]string{remoteName(m.Handle().Identity()), remoteName(m.Handle().Remote().String())}
 	c, name := controlFile{listener.Addr().String(), rand.Text(), remotes}, filepath.Join(dir, controlName)
 	server := &http.Server{
 		Handler: c.handler(maintainer{m}), ReadHeaderTimeout: time.Minute,
@@ -163,7 +163,7 @@ func Dial(dir string) (Maintainer, error) { return DialFor(dir, "") }
 
 // DialFor is [Dial] for a caller that expects the mirror of one remote. It fails with
 // [*mirror.InvalidConfig] if remote is neither the mirror's identity nor the name of its upstream.
-// Their endpoints may differ. It checks nothing if remote is empty, or if the process is of release 0.5 or earlier.
+// Their endpoints may differ. It checks nothing if remote is empty.
 func DialFor(dir, remote string) (Maintainer, error) {
 	name := filepath.Join(dir, controlName)
 	data, err := os.ReadFile(name)
@@ -178,7 +178,7 @@ func DialFor(dir, remote string) (Maintainer, error) {
 		return nil, fmt.Errorf("%s: %q is no loopback address", name, c.Address)
 	}
 	isRemote := func(name string) bool { return withoutEndpoint(name) == withoutEndpoint(remoteName(remote)) }
-	if remote != "" && len(c.Remotes) > 0 && !slices.ContainsFunc(c.Remotes, isRemote) {
+	if remote != "" && !slices.ContainsFunc(c.Remotes[:], isRemote) {
 		return nil, &mirror.InvalidConfig{Message: fmt.Sprintf(
 			"the directory mirrors %q, not %q; choose another directory, or give that identity if it is the same remote at another address",
 			c.Remotes[0], remoteName(remote))}

@@ -34,11 +34,9 @@ func TestANewFileFlushesAsOftenAsAPutBeforeItsCloseReturns(t *testing.T) {
 	f.start(nil)
 	defer f.stop()
 	for i, c := range []struct {
-		hasFastCommits bool
-		size           int
-		flushes        int64
-	}{{true, 1000, 1}, {true, 100_000, 2}, {false, 1000, 2}} {
-		kit.Must(t, db.SetFastCommits(t.Context(), c.hasFastCommits))
+		size    int
+		flushes int64
+	}{{1000, 1}, {100_000, 2}} {
 		name, content := fmt.Sprint("file", i), noise.Bytes(uint64(i), c.size)
 		flushes.Store(0)
 		kit.Must(t, os.WriteFile(f.path(name), content, 0o600))

@@ -10,17 +10,7 @@ import (
 	"time"
 
 	"github.com/ncruces/go-sqlite3"
-
-	"github.com/stardustdb/stardust/internal/base/attributes"
-	"github.com/stardustdb/stardust/internal/storage/digest"
 )
-
-// older turns new tables into version 2 tables, as earlier software creates them.
-func older(t *Tx) error {
-	t.schemaVersion = 0
-	return t.conn.sqlite.Exec(`DROP INDEX chunk_digest; DROP INDEX payload_digest;
-		CREATE UNIQUE INDEX chunk_digest ON chunk(digest); CREATE UNIQUE INDEX payload_digest ON payload(digest);` + setRemovedTableVersion)
-}
 
 // The bytes on the right are stored in files and must never change.
 func TestValuesOfThisFormAreStoredShort(t *testing.T) {
@@ -77,31 +67,6 @@ func TestOwnersAreStoredShort(t *testing.T) {
 	}
 }
 
-func TestOwnersStayLongInTablesOfVersion6UntilShorten(t *testing.T) {
-	c := openTest(t)
-	write(t, c, func(tx *Tx) error { return tx.conn.execAll(setSharedDigestVersion) })
-	file := attributes.File{HasMode: true, MTime: time.Unix(1, 0), Owner: &attributes.Owner{User: "root", Group: "root"}}
-	value, err := file.Encode()
-	if err != nil {
-		t.Fatal(err)
-	}
-	apply(t, c, 2, append(node(1, 0, "f"), JSONFact(1, fileAttributeName, value))...)
-	if err := c.UpgradeSchema(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	apply(t, c, 4, append(node(3, 0, "g"), JSONFact(3, fileAttributeName, value))...)
-	read(t, c, LatestRevision, func(v *View) error {
-		for entity, want := range map[int64]int{1: len(value), 3: 16} {
-			size, sizeErr := v.conn.queryInt(fmt.Sprint(`SELECT length(value) FROM attribute WHERE entity = `, entity))
-			got, err := v.Attribute(entity, fileAttributeName)
-			if !bytes.Equal(got, value) || size != int64(want) || err != nil || sizeErr != nil {
-				t.Errorf("entity %d has %s in %d bytes, want %d: %v, %v", entity, got, size, want, err, sizeErr)
-			}
-		}
-		return nil
-	})
-}
-
 // FuzzValuesAreReadAsTheyWere checks that every value round-trips through its short form.
 func FuzzValuesAreReadAsTheyWere(f *testing.F) {
 	f.Add([]byte(`{"mode":"0644","mtime":"2026-12-02T10:15:30.123456789Z"}`))
@@ -117,67 +82,6 @@ func FuzzValuesAreReadAsTheyWere(f *testing.F) {
 			t.Errorf("%q became %q", value, got)
 		}
 	})
-}
-
-// TestTablesOfEarlierSoftwareStayAsItReadsThem checks that old tables get no short
-// forms until Shorten, which does not change what reads return.
-func TestTablesOfEarlierSoftwareStayAsItReadsThem(t *testing.T) {
-	c := openTest(t)
-	write(t, c, older)
-	const value = `{"mode":"0600","mtime":"2026-12-02T10:15:30Z"}`
-	attribute := func(id int64) {
-		apply(t, c, id, IntFact(1, AttributeParent, 0), TextFact(1, AttributeName, "f"), JSONFact(1, "stardust/file", []byte(value)))
-	}
-	kept := func() (text string) {
-		read(t, c, LatestRevision, func(v *View) error {
-			return v.conn.query(`SELECT revision, until, value FROM attribute ORDER BY revision`, func(s *sqlite3.Stmt) (bool, error) {
-				text += fmt.Sprintf("%d-%d %d bytes;", s.ColumnInt64(0), s.ColumnInt64(1), len(s.ColumnRawBlob(2)))
-				return true, nil
-			})
-		})
-		return text
-	}
-	found := func(d digest.Digest, want bool) {
-		t.Helper()
-		read(t, c, LatestRevision, func(v *View) error {
-			_, chunk, err := v.ChunkByDigest(d)
-			if err != nil {
-				return err
-			}
-			if _, payload, err := v.Payload(d); chunk != want || payload != want || err != nil {
-				t.Errorf("%v: chunk %v, payload %v, %v; want %v", d, chunk, payload, err, want)
-			}
-			return nil
-		})
-	}
-	first := publish(t, c, 1)
-	found(first, true)
-	attribute(2)
-	attribute(3)
-	if got, want := kept(), fmt.Sprintf("2-3 %d bytes;3-%d %[1]d bytes;", len(value), forever); got != want {
-		t.Errorf("the rows are %s, want %s", got, want)
-	}
-	if err := c.UpgradeSchema(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	second := publish(t, c, 2)
-	attribute(4)
-	if got, want := kept(), fmt.Sprintf("2-3 %d bytes;3-4 %[1]d bytes;4-0 11 bytes;", len(value)); got != want {
-		t.Errorf("the rows are %s, want %s", got, want)
-	}
-	for _, at := range []int64{2, 3, 4, LatestRevision} {
-		read(t, c, at, func(v *View) error {
-			got, err := v.Attribute(1, "stardust/file")
-			if string(got) != value {
-				t.Errorf("at %d: %s", at, got)
-			}
-			return err
-		})
-	}
-	for _, d := range []digest.Digest{first, second} {
-		found(d, true)
-	}
-	found(digest.Digest{7}, false)
 }
 
 func TestAttributesComeInTheOrderOfTheirLongNames(t *testing.T) {
@@ -199,22 +103,6 @@ func TestAttributesComeInTheOrderOfTheirLongNames(t *testing.T) {
 			}
 		}
 	}
-}
-
-func TestAnAttributeFromAnOlderImageCanBeReplaced(t *testing.T) {
-	to := openTest(t)
-	write(t, to, older)
-	apply(t, to, 2, append(node(1, 0, "f"), JSONFact(1, fileAttributeName, []byte("1")))...)
-	// A clone from an image snapshot shortened the names, and left the rest in the long form.
-	write(t, to, func(tx *Tx) error { return tx.conn.execAll(shortenNamesSQL, setSharedDigestVersion) })
-	apply(t, to, 3, JSONFact(1, fileAttributeName, []byte("2")))
-	read(t, to, LatestRevision, func(v *View) error {
-		got, err := v.Attribute(1, fileAttributeName)
-		if string(got) != "2" {
-			t.Errorf("it is %s", got)
-		}
-		return err
-	})
 }
 
 func TestALargeAttributeIsNotReadForEachOfItsNeighbors(t *testing.T) {

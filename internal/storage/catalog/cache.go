@@ -599,8 +599,7 @@ func (c *Content) scanSingleChunk(s *sqlite3.Stmt, i int) {
 //
 //  1. Read the new state in a snapshot. Give up if the CommitStamp changes meanwhile: the next lookup tries again.
 //  2. If both counts have grown by the same amount, evict the nodes that the transaction log lists.
-//  3. Otherwise evict everything. This includes every commit by release 0.6 or earlier, which does not update the
-//     setting.
+//  3. Otherwise evict everything.
 
 // settingLogOnlyCommits is the setting that counts the commits whose effect on cached rows the transaction log
 // fully describes. It is stored on the same page as the totals.
@@ -643,7 +642,7 @@ func (t *Tx) countLogOnlyCommit() (err error) {
 		return err
 	}
 	t.logOnlyCount++
-	return t.putSetting(settingLogOnlyCommits, strconv.FormatInt(t.logOnlyCount, 10))
+	return t.SetSetting(settingLogOnlyCommits, strconv.FormatInt(t.logOnlyCount, 10))
 }
 
 // revalidateCache reports whether the row cache of a read-only catalog matches the latest state. If not, it tries

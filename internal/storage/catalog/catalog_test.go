@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
@@ -356,22 +355,16 @@ func TestTablesOfAnotherVersionAreRefused(t *testing.T) {
 	}
 }
 
-func TestSoftwareThatRunsTriggersCannotWriteToALiveFile(t *testing.T) {
-	path := "file:" + filepath.ToSlash(filepath.Join(t.TempDir(), "db"))
-	c, err := Open(path, Options{})
-	kit.Must(t, err)
-	defer c.Close()
-	earlier, err := sqlite3.Open(path)
-	kit.Must(t, err)
-	defer earlier.Close()
-	const insert = `INSERT INTO log(record, crc) VALUES(x'', 0)`
-	kit.Must(t, c.Write(t.Context(), func(tx *Tx) error { return tx.MakePartial("read") }), c.Write(t.Context(), (*Tx).MakeLiveReplica))
-	if err := earlier.Exec(insert); err == nil || !strings.Contains(err.Error(), "replicate --live") || !c.IsLiveReplica() {
-		t.Errorf("live: %v; the insert: %v", c.IsLiveReplica(), err)
-	}
-	kit.Must(t, c.Write(t.Context(), (*Tx).MakeComplete))
-	if err := earlier.Exec(insert); err != nil || c.IsLiveReplica() {
-		t.Errorf("live: %v; the insert: %v", c.IsLiveReplica(), err)
+func TestAFileIsLiveUntilItIsMadeComplete(t *testing.T) {
+	c := openTest(t)
+	write(t, c, func(tx *Tx) error { return tx.MakePartial("read") })
+	for i, step := range []func(*Tx) error{(*Tx).MakeLiveReplica, (*Tx).MakeComplete, func(tx *Tx) error { return tx.MakePartial("read") }} {
+		write(t, c, step)
+		reader := openDSN(t, c.dsn, Options{ReadOnly: true})
+		if want := i == 0; c.IsLiveReplica() != want || reader.IsLiveReplica() != want {
+			t.Errorf("after step %d, it is live for the writer: %t, and for a reader: %t", i, c.IsLiveReplica(), reader.IsLiveReplica())
+		}
+		kit.Must(t, reader.Close())
 	}
 }
 
@@ -414,28 +407,6 @@ func TestIDsOfRemovedRowsAreNotUsedAgain(t *testing.T) {
 	fourth, fours := put("fourth")
 	if fourth.ID <= third.ID || fours.ID <= threes.ID {
 		t.Errorf("chunk %d and payload %d after all were removed, the last %d and %d", fourth.ID, fours.ID, third.ID, threes.ID)
-	}
-}
-
-func TestTablesOfVersion1AreUpgraded(t *testing.T) {
-	dsn := "file:" + filepath.Join(t.TempDir(), "c.db")
-	c := openDSN(t, dsn, Options{})
-	err := c.Write(context.Background(), func(tx *Tx) error {
-		return tx.conn.sqlite.Exec(`DROP TABLE removed; PRAGMA user_version = 1`)
-	})
-	if err := errors.Join(err, c.Close()); err != nil {
-		t.Fatal(err)
-	}
-	c = openDSN(t, dsn, Options{ReadOnly: true})
-	if err := c.Close(); err != nil {
-		t.Fatal(err)
-	}
-	c = openDSN(t, dsn, Options{})
-	err = c.Write(context.Background(), func(tx *Tx) error {
-		return tx.PutChunk(&Chunk{Digest: sha256.Sum256([]byte("x")), Offset: 64, Size: 1, StoredSize: 1})
-	})
-	if err := errors.Join(err, c.Close()); err != nil {
-		t.Error(err)
 	}
 }
 

@@ -14,41 +14,14 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
-// TestOlderSoftwareRefusesOnlyTablesWithCompressedChunks checks that the version is
-// bumped by the first row naming a compressed chunk, but not if that commit fails.
-func TestOlderSoftwareRefusesOnlyTablesWithCompressedChunks(t *testing.T) {
+func TestAChunkKeepsItsCompressedSize(t *testing.T) {
 	c := openTest(t)
-	write(t, c, older)
-	version := func() (version int64) {
-		t.Helper()
-		err := c.Read(t.Context(), LatestRevision, func(v *View) (err error) {
-			version, err = v.conn.version()
-			return err
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		return version
-	}
 	plain := Chunk{Digest: sha256.Sum256([]byte("plain")), Offset: 64, Size: 4 << 20, StoredSize: 4 << 20}
 	packed := Chunk{Digest: sha256.Sum256([]byte("packed")), Offset: 128, Size: 4 << 20, StoredSize: 100}
-	put := func(fn func(*Tx) error) error { return c.Write(context.Background(), fn) }
-	if err := put(func(tx *Tx) error { return tx.PutChunk(&plain) }); err != nil || version() != removedTableVersion {
-		t.Fatalf("version %d with a chunk that is as it is, %v", version(), err)
-	}
-	undone := errors.New("undone")
-	err := put(func(tx *Tx) error { return errors.Join(tx.MoveChunk(plain.ID, 192, 7), undone) })
-	if !errors.Is(err, undone) || version() != removedTableVersion {
-		t.Fatalf("version %d after a commit that failed, %v", version(), err)
-	}
-	if err := put(func(tx *Tx) error { return tx.MoveChunk(plain.ID, 192, 7) }); err != nil || version() != compressionVersion {
-		t.Fatalf("version %d with a compressed chunk, %v", version(), err)
-	}
-	if err := put(func(tx *Tx) error { return tx.PutChunk(&packed) }); err != nil {
-		t.Fatal(err)
-	}
+	write(t, c, func(tx *Tx) error { return tx.PutChunk(&plain) })
+	write(t, c, func(tx *Tx) error { return errors.Join(tx.MoveChunk(plain.ID, 192, 7), tx.PutChunk(&packed)) })
 	plain.Offset, plain.StoredSize = 192, 7
-	err = c.Read(t.Context(), LatestRevision, func(v *View) error {
+	err := c.Read(t.Context(), LatestRevision, func(v *View) error {
 		for _, want := range []Chunk{plain, packed} {
 			got, err := v.Chunk(want.ID)
 			if err != nil || got != want {
@@ -66,7 +39,7 @@ func TestOlderSoftwareRefusesOnlyTablesWithCompressedChunks(t *testing.T) {
 	}
 	for _, wrong := range []Chunk{{Size: 5}, {Size: 5, StoredSize: 6}, {Size: 5, StoredSize: -1}, {Size: 1 << 33, StoredSize: 1 << 33}} {
 		wrong.Offset = 64
-		if err := put(func(tx *Tx) error { return tx.PutChunk(&wrong) }); !errors.Is(err, ErrCorrupt) {
+		if err := c.Write(t.Context(), func(tx *Tx) error { return tx.PutChunk(&wrong) }); !errors.Is(err, ErrCorrupt) {
 			t.Errorf("%+v: %v", wrong, err)
 		}
 	}

@@ -19,34 +19,25 @@ import (
 // The element index finds entities by the values that the attribute index cannot key, such as an array's elements and
 // an object's members. It has a row for each term of such a value; see [Options.Terms].
 //
-// The problem: a SQLite index has one entry for each row, so this index must be a table. Releases up to 0.9 write the
-// same files, and do not know that table.
+// The problem: a SQLite index has one entry for each row, so this index must be a table. It is built in steps, and may
+// fall behind, as it does after damage.
 //
 // Invariants:
 //
-//   - While element_anchor has its row, the table has exactly the terms of the attribute rows that elementState.lists.
-//     Those are the values of one revision. Without that row, the table is empty.
-//   - A commit of an older release changes no value of that revision. The index only falls behind, and the
-//     transaction log says by what.
-//   - Whenever an older release deletes history, it replaces the setting "forgot". Those releases enforce foreign
-//     keys, so the same statement deletes the anchor and every term.
-//   - This release turns foreign keys off, and passes each change of an attribute row to Tx.indexElements.
-//
-// Only tables from compactOwnersVersion on get the index, since release 0.2 has no setting "forgot".
+//   - While settingElements is set, the table has exactly the terms of the attribute rows that elementState.lists.
+//     Those are the values of one revision. Otherwise the table is empty.
+//   - Each change of an attribute row is passed to Tx.indexElements.
 
+// createElementIndex creates an empty index. anchor is always 0. A migrated file's index has that column, and is too
+// large for the migration to rewrite.
 const createElementIndex = `
-CREATE TABLE IF NOT EXISTS element_anchor(
-	id      INTEGER PRIMARY KEY,
-	setting BLOB NOT NULL REFERENCES setting(name) ON DELETE CASCADE
-) STRICT;
 CREATE TABLE IF NOT EXISTS element(
-	anchor INTEGER NOT NULL REFERENCES element_anchor ON DELETE CASCADE,
+	anchor INTEGER NOT NULL,
 	term   BLOB NOT NULL,
 	entity INTEGER NOT NULL,
 	PRIMARY KEY(anchor, term, entity)
 ) STRICT, WITHOUT ROWID;
-DELETE FROM element;
-INSERT OR IGNORE INTO element_anchor VALUES(0, CAST('` + settingHasForgottenBytes + `' AS BLOB));`
+DELETE FROM element;`
 
 // settingElements stores the two numbers of an elementState. It shares a page with the totals, so a commit that
 // advances it writes no further page.
@@ -94,8 +85,8 @@ func (v *View) elementState() (elementState, error) {
 	if err != nil || !there {
 		return elementState{}, err
 	}
-	anchors, err := v.conn.queryInt(`SELECT count(*) FROM element_anchor`)
-	if err != nil || anchors == 0 {
+	isLost, err := v.hasLostElementIndex()
+	if err != nil || isLost {
 		return elementState{}, err
 	}
 	s := elementState{exists: true}
@@ -209,7 +200,7 @@ func (t *Tx) commitElements() error {
 		return err
 	}
 	e.stored = e.elementState
-	return t.putSetting(settingElements, strconv.FormatInt(e.revision, 10)+" "+strconv.FormatInt(e.builtFrom, 10))
+	return t.SetSetting(settingElements, strconv.FormatInt(e.revision, 10)+" "+strconv.FormatInt(e.builtFrom, 10))
 }
 
 // unindexEntity notes that all attribute rows of an entity are about to be deleted.
@@ -242,8 +233,11 @@ func (t *Tx) unindexAll() error {
 // them, and the Vacuum that follows an erase discards them.
 func (t *Tx) dropElementIndex() error {
 	t.elements = elementWriter{}
-	err := t.conn.execAll(`PRAGMA secure_delete = FAST; DELETE FROM element; DELETE FROM element_anchor`)
-	return errors.Join(err, t.conn.execAll(`PRAGMA secure_delete = ON`))
+	err := t.conn.execAll(`PRAGMA secure_delete = FAST; DELETE FROM element`)
+	if err = errors.Join(err, t.conn.execAll(`PRAGMA secure_delete = ON`)); err != nil {
+		return err
+	}
+	return t.RemoveSetting(settingElements)
 }
 
 // estimateElementIndex returns about how many bytes the element index would take, or zero if no value belongs in it.
@@ -257,12 +251,7 @@ func (v *View) estimateElementIndex() (int64, error) {
 
 // beginElementIndex creates an element index that has only the entities that later commits create.
 func (t *Tx) beginElementIndex() error {
-	last, errLast := t.LastRevision()
-	forgot, err := t.Setting(settingHasForgottenBytes)
-	if err = cmp.Or(errLast, err); err != nil {
-		return err
-	}
-	err = t.SetSetting(settingHasForgottenBytes, forgot) // the anchor needs a row to refer to
+	last, err := t.LastRevision()
 	if err != nil {
 		return err
 	}

@@ -582,7 +582,7 @@ func (v *View) findAnnotationChanges(f *ForgetPlan) error {
 // findChangesOfAnnotation does the work of findAnnotationChanges for one annotation. It examines the values that
 // begin in the span within, and earlier values back to the first one that is kept.
 func (v *View) findChangesOfAnnotation(f *ForgetPlan, name string, within revisionRange) error {
-	version, err := v.conn.version()
+	storedName, err := v.storedAttributeName(name)
 	if err != nil {
 		return err
 	}
@@ -608,7 +608,7 @@ func (v *View) findChangesOfAnnotation(f *ForgetPlan, name string, within revisi
 		}
 		next = a.Revision
 		return a.Revision >= within.from, nil
-	}, Root, []byte(encodeAttributeName(name, version)), within.until)
+	}, Root, storedName, within.until)
 }
 
 // forgetAnnotations replaces, extends and deletes annotation values as the plan specifies.
@@ -630,11 +630,7 @@ func (r *forgetter) forgetAnnotations() error {
 
 // annotationAt returns the last row of an annotation that begins at or before revision, or the zero row.
 func (t *Tx) annotationAt(name string, revision int64) (AttributeRow, error) {
-	stored, err := t.storedAttribute(AttributeRow{Name: name})
-	if err != nil {
-		return AttributeRow{}, err
-	}
-	return t.lastAnnotationRow(stored.Name, revision)
+	return t.lastAnnotationRow(string(encodeAttributeName(name)), revision)
 }
 
 // requireAnnotation returns the row of an annotation value that the forget's plan lists. A missing row is reported

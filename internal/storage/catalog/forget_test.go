@@ -16,6 +16,7 @@ import (
 	"github.com/ncruces/go-sqlite3"
 
 	"github.com/stardustdb/stardust/internal/storage/digest"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 )
@@ -138,29 +139,21 @@ func TestWhatIsKeptStaysAsItWas(t *testing.T) {
 	need.SlowUnderWine(t)
 	for seed := range uint64(15) {
 		c := openTest(t)
-		made, forgets := int64(compactOwnersVersion), int64(compactOwnersVersion)
-		if seed%2 == 1 {
-			write(t, c, older)
-			made, forgets = removedTableVersion, compressionVersion
-		}
 		p := &past{rand.New(rand.NewPCG(seed, 7)), 1, map[int64]map[string]bool{}, map[string]bool{}, nil}
 		var digests []digest.Digest
 		for i := range byte(20) {
 			digests = append(digests, publish(t, c, i+1))
 		}
 		unnamed := publish(t, c, 99)
-		version := func() (n int64) {
-			read(t, c, LatestRevision, func(v *View) (err error) { n, _, err = schemaOf(v.conn); return err })
-			return n
-		}
-		if got := version(); got != made {
-			t.Fatalf("new tables have version %d", got)
-		}
 		want := map[int64]string{}
 		for round := range 3 {
 			for range 15 {
 				p.step(t, c, digests)
 				want[p.next-1] = stateAt(t, c, p.next-1)
+			}
+			if seed%2 == 1 { // the forget then meets rows in their long forms
+				write(t, c, older)
+				kit.Must(t, migrateAgain(t, c))
 			}
 			var keep []int64
 			for _, id := range slices.Sorted(maps.Keys(want)) {
@@ -181,9 +174,6 @@ func TestWhatIsKeptStaysAsItWas(t *testing.T) {
 			for i := range f.Payloads {
 				publish(t, c, f.Payloads[i].Digest[0])
 			}
-			if got := version(); got != forgets {
-				t.Fatalf("tables that forgot have version %d", got)
-			}
 			checkPast(t, c, p, want, fmt.Sprintf("seed %d, round %d", seed, round))
 			read(t, c, LatestRevision, func(v *View) error { checkAnnotationRanges(t, v, fmt.Sprint("seed ", seed)); return nil })
 		}
@@ -193,7 +183,7 @@ func TestWhatIsKeptStaysAsItWas(t *testing.T) {
 			}
 			return nil
 		})
-		replayed(t, c, fmt.Sprintf("seed %d", seed))
+		replayed(t, c, seed%2 == 1, fmt.Sprintf("seed %d", seed))
 	}
 }
 
@@ -260,14 +250,9 @@ func checkPast(t *testing.T, c *Catalog, p *past, want map[int64]string, where s
 }
 
 // replayed applies the log to tables that have the payloads only.
-func replayed(t *testing.T, c *Catalog, where string) {
+func replayed(t *testing.T, c *Catalog, hasLongRows bool, where string) {
 	t.Helper()
 	to := openTest(t)
-	var version int64
-	read(t, c, LatestRevision, func(v *View) (err error) { version, err = v.conn.version(); return err })
-	if version < compactAttributesVersion {
-		write(t, to, older)
-	}
 	var log []*Transaction
 	read(t, c, LatestRevision, func(v *View) error {
 		var payloads []Payload
@@ -286,6 +271,10 @@ func replayed(t *testing.T, c *Catalog, where string) {
 	})
 	for _, tr := range log {
 		write(t, to, func(tx *Tx) error { return tx.Apply(tr) })
+	}
+	if hasLongRows {
+		write(t, to, older)
+		write(t, c, older)
 	}
 	if got, want := tables(t, to), tables(t, c); got != want {
 		t.Errorf("%s: the log makes\n%s, the rows are\n%s", where, got, want)
@@ -374,7 +363,7 @@ func TestStepsEndWhereOneForgetDoes(t *testing.T) {
 			stepwise.step(t, steps)
 			checkPast(t, stepwise.Catalog, stepwise.past, stepwise.states, where)
 		}
-		replayed(t, stepwise.Catalog, where)
+		replayed(t, stepwise.Catalog, false, where)
 		got, want := stepwise.everything(t), whole.everything(t)
 		if got != want {
 			t.Errorf("%s: the steps leave\n%s, and one forget\n%s", where, got, want)

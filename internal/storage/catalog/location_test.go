@@ -10,32 +10,13 @@ import (
 	"testing"
 )
 
-// TestOnlyWhatHasAPlaceLeavesAFile also checks that older tables have a distinct version
-// until the file has all its content again.
 func TestOnlyWhatHasAPlaceLeavesAFile(t *testing.T) {
-	checkOnlyLocatedChunksAreEvicted(t, openTest(t), compactOwnersVersion, compactOwnersVersion)
 	c := openTest(t)
-	write(t, c, older)
-	checkOnlyLocatedChunksAreEvicted(t, c, partialFileVersion, compactAttributesVersion)
-}
-
-func checkOnlyLocatedChunksAreEvicted(t *testing.T, c *Catalog, whilePartial, afterward int64) {
 	write := func(fn func(*Tx) error) {
 		t.Helper()
 		if err := c.Write(context.Background(), fn); err != nil {
 			t.Fatal(err)
 		}
-	}
-	version := func() (n int64) {
-		t.Helper()
-		err := c.Read(t.Context(), LatestRevision, func(v *View) (err error) {
-			n, err = v.conn.version()
-			return err
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		return n
 	}
 	chunks := make([]Chunk, 3)
 	write(func(tx *Tx) error {
@@ -47,9 +28,6 @@ func checkOnlyLocatedChunksAreEvicted(t *testing.T, c *Catalog, whilePartial, af
 		}
 		return tx.MakePartial("read")
 	})
-	if version() != whilePartial {
-		t.Errorf("a partial file has tables of version %d", version())
-	}
 	write(func(tx *Tx) error {
 		locations := PackLocations{Size: 100, Chunks: []PackEntry{{chunks[0].ID, 4, 10, 0}, {chunks[2].ID, 14, 8, 1}}}
 		if err := tx.PutLocations(&locations); err != nil {
@@ -100,9 +78,6 @@ func checkOnlyLocatedChunksAreEvicted(t *testing.T, c *Catalog, whilePartial, af
 		}
 		return tx.MakeComplete()
 	})
-	if version() != afterward {
-		t.Errorf("a whole file has tables of version %d", version())
-	}
 }
 
 func problemsOf(t *testing.T, v *View) (problems []error) {

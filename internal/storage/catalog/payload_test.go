@@ -50,9 +50,8 @@ func TestABorrowedDigestIsVerified(t *testing.T) {
 }
 
 func TestFindingAChunkScansNoTableInAnyVersion(t *testing.T) {
-	c := openTest(t)
-	for _, change := range []func(*Tx) error{func(*Tx) error { return nil }, older, (*Tx).upgradeToCompactAttributes} {
-		write(t, c, func(tx *Tx) error {
+	for _, change := range []func(*Tx) error{func(*Tx) error { return nil }, older, olderWithPrefixes} {
+		write(t, openTest(t), func(tx *Tx) error {
 			return errors.Join(change(tx), tx.conn.query(`EXPLAIN QUERY PLAN `+chunkByDigest, func(s *sqlite3.Stmt) (bool, error) {
 				if step := s.ColumnText(3); strings.HasPrefix(step, "SCAN") {
 					t.Error(step)
@@ -64,18 +63,19 @@ func TestFindingAChunkScansNoTableInAnyVersion(t *testing.T) {
 }
 
 func TestAnOlderPageOfChunksIsNoticedInAnyVersion(t *testing.T) {
-	for _, prepare := range []func(*Tx) error{func(*Tx) error { return nil }, older, func(tx *Tx) error { return errors.Join(older(tx), tx.upgradeToCompactAttributes()) }} {
+	for i, prepare := range []func(*Tx) error{func(*Tx) error { return nil }, older, olderWithPrefixes} {
 		c := openTest(t)
-		write(t, c, prepare)
 		publish(t, c, 1)
-		write(t, c, func(tx *Tx) error {
-			return errors.Join(tx.conn.exec(`CREATE TABLE earlier AS SELECT * FROM chunk`), tx.PutSingleChunkPayload(&Chunk{0, digest.Digest{2}, 200, 10, 10}))
-		})
+		write(t, c, func(tx *Tx) error { return tx.conn.exec(`CREATE TABLE earlier AS SELECT * FROM chunk`) })
+		if i == 0 { // only current tables borrow digests
+			write(t, c, func(tx *Tx) error { return tx.PutSingleChunkPayload(&Chunk{0, digest.Digest{2}, 200, 10, 10}) })
+		} else {
+			publish(t, c, 2)
+		}
+		write(t, c, prepare)
 		read(t, c, LatestRevision, (*View).CheckNoChunkIsMissing)
 		err := c.Write(t.Context(), func(tx *Tx) error {
-			if err := tx.conn.execAll(`PRAGMA writable_schema = ON`,
-				`UPDATE sqlite_schema SET rootpage = (SELECT rootpage FROM sqlite_schema WHERE name = 'earlier') WHERE name = 'chunk'`,
-				`DELETE FROM sqlite_schema WHERE name = 'earlier'`, `PRAGMA writable_schema = RESET`); err != nil {
+			if err := useEarlierChunks(tx); err != nil {
 				t.Error(err)
 			}
 			return tx.CheckNoChunkIsMissing()

@@ -343,18 +343,14 @@ func newRecordCodec() *recordCodec {
 
 // compress returns a record in the form that the transaction log stores. Everything after the id and time is
 // compressed, unless the result would not be shorter. If separated is set, the digests are compressed separately.
-func (p *recordCodec) compress(record []byte, separated bool) ([]byte, error) {
+func (p *recordCodec) compress(record []byte) ([]byte, error) {
 	encoder, err := p.encoder()
 	if err != nil {
 		return nil, fmt.Errorf("compress a record: %w", err)
 	}
 	head, rest := splitRecord(record)
-	out := append([]byte{recordFormatCompressed}, head[1:]...)
-	var digests []byte
-	if separated {
-		out[0] = recordFormatSeparateDigests
-		rest, digests = separateDigests(rest)
-	}
+	out := append([]byte{recordFormatSeparateDigests}, head[1:]...)
+	rest, digests := separateDigests(rest)
 	out = encoder.EncodeAll(rest, binary.AppendUvarint(out, uint64(len(rest)+len(digests))))
 	if len(digests) > 0 {
 		out = encoder.EncodeAll(digests, out)

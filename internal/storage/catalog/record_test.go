@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"bytes"
+	"encoding/binary"
 	"encoding/hex"
 	"errors"
 	"flag"
@@ -191,9 +192,6 @@ func TestLargeRecordsAreCompressedAndReadAsTheyWere(t *testing.T) {
 		if len(kept) > len(want)/3 || kept[0] != recordFormatSeparateDigests {
 			t.Errorf("the log has %d bytes for a record of %d", len(kept), len(want))
 		}
-		if version, err := v.conn.version(); version != compactOwnersVersion || err != nil {
-			t.Errorf("tables of version %d, %v", version, err)
-		}
 		var got []*Transaction
 		if err := v.Transactions(1, func(tr *Transaction) bool { got = append(got, tr); return true }); err != nil {
 			return err
@@ -223,7 +221,7 @@ func TestLargeRecordsAreCompressedAndReadAsTheyWere(t *testing.T) {
 // decompressing.
 func TestThePackerIsMadeByManyAtOnce(t *testing.T) {
 	record := AppendRecord(nil, &Transaction{ID: 9, Time: time.Unix(1, 0), Facts: []Fact{JSONFact(1, "a", bytes.Repeat([]byte("1"), 9000))}})
-	kept, err := newRecordCodec().compress(record, true)
+	kept, err := newRecordCodec().compress(record)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -231,7 +229,7 @@ func TestThePackerIsMadeByManyAtOnce(t *testing.T) {
 	var work sync.WaitGroup
 	for range 4 {
 		work.Go(func() {
-			if got, err := p.compress(record, true); err != nil || !bytes.Equal(got, kept) {
+			if got, err := p.compress(record); err != nil || !bytes.Equal(got, kept) {
 				t.Errorf("compressed: %d bytes, %v", len(got), err)
 			}
 		})
@@ -249,7 +247,7 @@ func FuzzKeptRecord(f *testing.F) {
 	p := newRecordCodec()
 	tr := &Transaction{ID: 9, Time: time.Unix(1, 0), Facts: []Fact{JSONFact(1, "a", bytes.Repeat([]byte("1"), 9000))}}
 	record := AppendRecord(nil, tr)
-	kept, err := p.compress(record, true)
+	kept, err := p.compress(record)
 	if err != nil || len(kept) >= len(record) {
 		f.Fatal(len(kept), err)
 	}
@@ -299,11 +297,14 @@ func FuzzBothCompressedFormsRestoreTheRecord(f *testing.F) {
 		if _, err := DecodeRecord(record); err != nil {
 			return
 		}
-		for _, separated := range []bool{false, true} {
-			kept, err := p.compress(record, separated)
+		separated, err := p.compress(record)
+		encoder, errEncoder := p.encoder()
+		head, rest := splitRecord(record)
+		plain := binary.AppendUvarint(append([]byte{recordFormatCompressed}, head[1:]...), uint64(len(rest))) // as tables before version 6 have it
+		for _, kept := range [][]byte{separated, encoder.EncodeAll(rest, plain)} {
 			back, restored := p.decompress(kept)
-			if err := errors.Join(err, restored); err != nil || !bytes.Equal(back, record) {
-				t.Errorf("separated %v: %x, %v", separated, back, err)
+			if err := errors.Join(err, errEncoder, restored); err != nil || !bytes.Equal(back, record) {
+				t.Errorf("form %d: %x, %v", kept[0], back, err)
 			}
 		}
 	})

@@ -10,8 +10,8 @@ import (
 const newFileMode = 0o600
 
 // Begin allows changes to the file. Call it once the file is known to be good. It keeps or erases a commit that the
-// previous writer left unfinished, cleans up the auxiliary files, rewrites a damaged superblock slot, and stores
-// this process in the control records. Open calls Begin unless Options.DeferWrites is set.
+// previous writer left unfinished, cleans up the auxiliary files, rewrites a damaged superblock slot, stores this
+// process in the control records, and upgrades a file of version 1. Open calls Begin unless Options.DeferWrites is set.
 func (c *Container) Begin() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -60,10 +60,8 @@ func (c *Container) Begin() error {
 			return err
 		}
 	}
-	if c.aux.names != defaultAuxNames { // a version 1 control record cannot store alternate names
-		if err := c.upgrade(); err != nil {
-			return err
-		}
+	if err := c.upgrade(); err != nil {
+		return err
 	}
 	if err := c.finishKeySlotChange(); err != nil {
 		return err
@@ -84,7 +82,7 @@ func (c *Container) writeInitialControlRecords(last walPosition) error {
 		c.control.holder.Host = "" // don't reveal the host to anyone without the key
 	}
 	err := c.writeControlAt(headControlOff)
-	if err == nil && !c.isVersion1() {
+	if err == nil {
 		// Enables the check that keeps later writes out of a file that was copied over this one.
 		c.disk.expectedPID.Store(c.control.holder.PID)
 	}
@@ -119,13 +117,8 @@ func (c *Container) moveTrailer(list extents, at int64, undo func()) (err error)
 	defer c.controlMu.Unlock()
 	copied := next
 	copied.generation++
-	if c.isVersion1() {
-		err = c.upgradeControlRecord()
-	}
-	if err == nil {
-		c.control.sequence++
-		err = c.disk.write(at, c.encodeSuperblock(&copied), padToPage(c.encodeControlRecord(&c.control)))
-	}
+	c.control.sequence++
+	err = c.disk.write(at, c.encodeSuperblock(&copied), padToPage(c.encodeControlRecord(&c.control)))
 	if err == nil {
 		err = c.disk.sync(SyncExtent)
 	}

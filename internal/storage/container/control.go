@@ -265,9 +265,6 @@ func (c *Container) writeTrailerControl() error {
 // writeControlAt writes the control record, with a new sequence number, at the file offset at. c.controlMu must be
 // held.
 func (c *Container) writeControlAt(at int64) error {
-	if c.isVersion1() {
-		return c.writeV1Control()
-	}
 	c.control.sequence++
 	return c.disk.write(at, c.encodeControlRecord(&c.control))
 }

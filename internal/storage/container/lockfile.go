@@ -210,8 +210,7 @@ func (k *lockFile) takeOver(other lockFileOwner) error {
 // lock file, and sees no byte lock of that machine's processes.
 func (k *lockFile) hasSameMachineNameAs(other lockFileOwner) bool {
 	name := system.MachineName()
-	same := other.Name == k.self.Name || other.Name == "" && other.Holder.Host == name // release 0.5 records no Name
-	return name != "" && same && k.locks.checkUnlocked(lockFileUsersByte, 1) == nil
+	return name != "" && other.Name == k.self.Name && k.locks.checkUnlocked(lockFileUsersByte, 1) == nil
 }
 
 // write creates the lock file, which must not exist, and writes this process's identity to it.

@@ -123,9 +123,6 @@ func (f *walFile) prepareWrite(p []byte, off int64) error {
 		if err := f.c.CheckStillAtPath(); err != nil {
 			return writeError(err)
 		}
-		if err := f.c.Upgrade(); err != nil {
-			return writeError(err)
-		}
 		f.wasSeenAtPath = true
 	}
 	if off == 0 && len(p) >= walHeaderSize {

@@ -75,9 +75,6 @@ func (c *Container) TrimPages() ([]Extent, error) {
 	if err := c.checkMayChange(); err != nil {
 		return nil, err
 	}
-	if err := c.upgrade(); err != nil {
-		return nil, err
-	}
 	list := c.superblock.extents
 	size, err := c.databaseSize(make([]byte, PageSize))
 	if err != nil {
@@ -113,8 +110,8 @@ func (c *Container) TrimPages() ([]Extent, error) {
 // bytes. c.mu must be held.
 //
 // A page that stays backed becomes blank, so that a salvage cannot find old rows there if the first page is lost. All
-// later pages lose their checksums, and do so before the superblock releases them. Readers of release 0.10 and earlier
-// reload their list of extents only when a checksum fails, and no interruption may hide the change from them.
+// later pages lose their checksums, and do so before the superblock releases them. So a reader with an outdated
+// list of extents fails a checksum and reloads the list, even after an interruption.
 func (c *Container) clearPagesAfter(size, kept int64) error {
 	list := c.superblock.extents
 	backed := max(size, min(c.backedBytes.Load(), kept))
@@ -176,7 +173,7 @@ func (c *Container) MoveTrailerDown(at int64) (Extent, error) {
 		return old, err
 	}
 	for _, e := range c.superblock.extents {
-		if c.isVersion1() || at%PageSize != 0 || at < e.End() || at+trailerSize > c.tail {
+		if at%PageSize != 0 || at < e.End() || at+trailerSize > c.tail {
 			return old, fmt.Errorf("%s: invalid trailer offset %d", c.path, at)
 		}
 	}

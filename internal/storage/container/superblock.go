@@ -20,7 +20,7 @@ const (
 	encryptedVersion = 5
 
 	// Older files keep their format version, except that a file of oldestVersion is upgraded to paddedVersion by
-	// its next commit.
+	// its next writer.
 	paddedVersion          = 2
 	paddedEncryptedVersion = 3
 	oldestVersion          = 1
@@ -333,53 +333,13 @@ func readSuperblock(read slotReader, keys *seal.Keys) (s *superblock, slot int, 
 	return s, slot, damaged, nil
 }
 
-// isVersion1 reports whether the file has format version 1.
-//
-// Such a file has no trailer, and its only control record is zeros unless a WAL belongs to the file. The file keeps
-// that format until a WAL is written or a trailer is needed. So after a session that commits nothing, the release
-// that created the file can still open it.
-func (c *Container) isVersion1() bool { return c.trailerControlOff.Load() == 0 }
-
-// writeV1Control updates the control record of a version 1 file: it zeroes the record if the file has no WAL.
-// c.controlMu must be held.
-func (c *Container) writeV1Control() error {
-	if c.control.wal.exists() {
-		return nil // keep the record of the writer that left the WAL, which shows that the WAL belongs to the file
-	}
-	c.disk.expectedPID.Store(0) // a failed upgrade may have set it
-	return c.disk.write(headControlOff, make([]byte, controlSize))
-}
-
-// Upgrade converts a file of format version 1 to version 2. It does nothing to other files.
-func (c *Container) Upgrade() error {
-	if !c.isVersion1() {
-		return nil
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if err := c.checkMayChange(); err != nil {
-		return err
-	}
-	return c.upgrade()
-}
-
 // upgrade adds a trailer to a version 1 file, which makes it version 2. c.mu must be held.
 func (c *Container) upgrade() error {
-	if !c.isVersion1() {
+	if c.superblock.trailerOffset != 0 {
 		return nil
 	}
 	from := c.tail
 	at := align(c.tail, PageSize)
 	c.tail = at + trailerSize
 	return c.moveTrailer(c.superblock.extents, at, func() { c.tail = from })
-}
-
-// upgradeControlRecord rewrites the head control record in the format of version 2. c.controlMu must be held.
-func (c *Container) upgradeControlRecord() error {
-	c.control.sequence++
-	if err := c.disk.write(headControlOff, c.encodeControlRecord(&c.control)); err != nil {
-		return err
-	}
-	c.disk.expectedPID.Store(c.control.holder.PID)
-	return nil
 }

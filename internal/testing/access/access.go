@@ -31,11 +31,6 @@ func WatchNonces(o *stardust.Options, watch seal.Watch) {
 // CheapenKeys makes new passphrases quick to try.
 func CheapenKeys(o *stardust.Options) { *field[bool](o, "usesCheapKeyDerivation") = true }
 
-// CreateWithoutFastCommits makes a new file without fast commits. An existing file keeps its setting.
-func CreateWithoutFastCommits(o *stardust.Options) {
-	*field[bool](o, "createsWithoutFastCommits") = true
-}
-
 // field returns the address of a struct's field. It panics unless there is one of that name and type.
 func field[Field, Struct any](of *Struct, name string) *Field {
 	found := reflect.ValueOf(of).Elem().FieldByName(name)

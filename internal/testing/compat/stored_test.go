@@ -130,7 +130,7 @@ func (p program) checkDatabase(db string, flags ...string) {
 	p.checkOutput(`"color":"red"`, append(flags, "stat", db, "docs/note.txt", "--json")...)
 	p.checkRevisions(db, flags...)
 	p.run(append(flags, "check", db)...)
-	p.run(append(flags, "fast-commits", db, "on")...)
+	p.run(append(flags, "fast-commits", db, "on")...) // which the manual of 0.12 advises
 	p.write("new.txt", "carried")
 	p.run(append(flags, "put", db, "new.txt", "docs/note.txt")...)
 	p.run(append(flags, "check", db)...)
