@@ -304,7 +304,7 @@ func TestAFollowerNoticesWhatHappenedSinceItsLastPush(t *testing.T) {
 			}
 		},
 		"a gc wrote": func(store objectstore.Store) {
-			if report, err := GC(t.Context(), store, &GCOptions{Merge: true, Grace: -1, bundleSizes: []int64{1}}); err != nil || report.Batches == 0 {
+			if report, err := GC(t.Context(), store, &GCOptions{Grace: -1, bundleSizes: []int64{1}}); err != nil || report.Batches == 0 {
 				t.Fatal(report, err)
 			}
 		},
@@ -341,7 +341,7 @@ func pushedOneByOne(t *testing.T, store objectstore.Store, pushes int, options P
 }
 
 func TestAGCReadsOnlyTheBatchesSinceTheLastOne(t *testing.T) {
-	for _, options := range []*GCOptions{{}, {Merge: true}, {Merge: true, Grace: -1}} {
+	for _, options := range []*GCOptions{{}, {Grace: -1}} {
 		store := newBill(newStore())
 		db := pushedOneByOne(t, store, 40, PushOptions{})
 		for range 3 {
@@ -403,10 +403,7 @@ func TestARestoreAfterManyPushesAndAGCTakesFewRequests(t *testing.T) {
 	}
 	store := newBill(newStore())
 	db := pushedOneByOne(t, store, pushes, PushOptions{maxEmbeddedPack: -1, bundleSizes: sizes})
-	if report, err := GC(t.Context(), store, nil); err != nil || report.Written > 0 {
-		t.Fatalf("without Merge: %+v, %v", report, err)
-	}
-	if _, err := GC(t.Context(), store, &GCOptions{Merge: true}); err != nil {
+	if _, err := GC(t.Context(), store, nil); err != nil {
 		t.Fatal(err)
 	}
 	store.takeRequests()

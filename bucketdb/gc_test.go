@@ -67,7 +67,7 @@ func TestGCRemovesWhatNoBatchNames(t *testing.T) {
 	}
 	gc := func(options *GCOptions) GCReport {
 		t.Helper()
-		options.Now = func() time.Time { return now }
+		options.Now, options.Repack = func() time.Time { return now }, RepackNone
 		report, err := GC(t.Context(), store, options)
 		if err != nil {
 			t.Fatal(err)

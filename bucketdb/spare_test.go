@@ -184,7 +184,11 @@ func TestTheSpareAndTheBatchesAfterItStandForALostBase(t *testing.T) {
 func TestALogThatLostItsEndIsNoticedUntilItIsPushedAgain(t *testing.T) {
 	for _, repairs := range []bool{false, true} {
 		db, store := nights(t, false)
-		collectAll(t, store)
+		first := &GCOptions{Grace: -1}
+		if !repairs { // a push does not bring back the batches that have moved chunks
+			first.Repack = RepackNone
+		}
+		must(t, errOf(GC(t.Context(), store, first)))
 		remove(t, store, nth(t, store, batchlog.Prefix, 1))
 		remove(t, store, nth(t, store, batchlog.Prefix, 1))
 		_, errClone := Clone(t.Context(), store, filepath.Join(need.FastDir(t), "clone"), nil)

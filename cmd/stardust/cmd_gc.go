@@ -42,7 +42,6 @@ type gcOutcome struct {
 // gcFlags holds the flags of gc, which compact has too.
 type gcFlags struct {
 	dryRun, json bool
-	merge        bool
 	keep         time.Duration
 	repack       string
 	tombstones   time.Duration // the value for bucketdb.GCOptions.KeepTombstones
@@ -91,8 +90,8 @@ func newGCCommand(e *env) *cobra.Command {
 		Use:   "gc URL",
 		Short: "Free the space of forgotten revisions and interrupted pushes in a bucket",
 		Long: `Free space in a bucket. gc deletes the packs of content that no kept revision needs.
-After a forget, or with --merge, it also rewrites the packs that have much forgotten
-content, merges tiny ones, and replaces the old part of the log with a snapshot.
+It also rewrites the packs that have much forgotten content, merges tiny ones, and
+replaces the old part of the log with a snapshot.
 
 It first prints the forgets that can no longer be undone afterwards, what it will free,
 and how much it will rewrite. It is safe to interrupt gc, and to run it on any machine
@@ -109,7 +108,7 @@ stays. --repack none reads no pack, which suits cold storage classes.
 Each batch of the old log leaves a tombstone, an object of 100 bytes. --keep-tombstones
 deletes tombstones once they have that age. It does so only for batches that are written
 after its first use. A replica that was away for longer may need a new clone.
-If an older release uses the bucket, read docs/design/compatibility.md first.
+Do not give it while a release up to 0.5 writes to the bucket, which could lose commits.
 
 If a needed pack is missing, gc fails and deletes nothing. It also writes a spare copy
 of the tables, so that clone --salvage works after the loss of any one object.
@@ -139,7 +138,8 @@ the bucket has locked against deletion stay until a later gc.`,
 		ValidArgsFunction: complete(e, completeLocal),
 	}
 	g.addFlags(cmd, "")
-	cmd.Flags().BoolVar(&g.merge, "merge", false, "merge tiny packs and shorten the log also if nothing was forgotten")
+	cmd.Flags().Bool("merge", false, "has no effect")
+	cmd.Flags().Lookup("merge").Hidden = true
 	ageVar(cmd.Flags(), &g.tombstones, "keep-tombstones", 0, "delete the tombstones of batches after this long; without it they stay")
 	return cmd
 }
@@ -148,7 +148,7 @@ func runGC(ctx context.Context, e *env, store objectstore.Store, cache *bucketdb
 	dryRun, asJSON := g.dryRun, g.json
 	b := e.NewBar("gc", 0)
 	options := &bucketdb.GCOptions{Grace: gcGracePeriod(g.keep), Repack: packs, DryRun: dryRun, Problem: e.Problem, Now: e.Now, Progress: b.Set, Cache: cache}
-	options.KeepTombstones, options.Merge = g.tombstones, g.merge
+	options.KeepTombstones = g.tombstones
 	var final []bucketdb.Forget
 	options.Final = func(f bucketdb.Forget) {
 		switch {

@@ -71,7 +71,7 @@ func (w *Writer) Append(ctx context.Context, b *bucketformat.Batch) error {
 	if !b.After.IsAtLeast(b.Before) { // every reader would reject such a batch as damaged
 		return fmt.Errorf("batch %d would end before it begins, and was not written", b.Number)
 	}
-	// The log keeps the older format, which all releases read, until a batch needs format 3.
+	// A log is of format 3 from the first batch that needs it.
 	b.IsFormat3 = b.IsFormat3 || b.RemovesRows() || b.Base.Number > 0 || len(b.Moves)+len(b.RetiredPacks) > 0
 	data := b.Encode()
 	if len(data) > bucketformat.MaxBatchSize {

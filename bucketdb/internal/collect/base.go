@@ -18,9 +18,6 @@ type basePlan struct {
 	trustedBase bucketformat.Base       // the verified base from which the replay started
 	base        bucketformat.Base       // the base that the log will have after this GC
 	snapshot    *bucket.EncodedSnapshot // the snapshot of a new base, or nil if there is no new base
-	// allowsFormat3 is true if the log uses format 3, or Options.Merge allows upgrading it. Only then may the GC
-	// write a base or move chunks. Otherwise the log remains readable by every release.
-	allowsFormat3 bool
 
 	// retainedPacks holds the packs that batches within the grace period have emptied. They are neither deleted nor
 	// rewritten.
@@ -45,7 +42,7 @@ type basePlan struct {
 // the replay produces the same snapshot.
 func (c *gcAttempt) replay(ctx context.Context, head *batchlog.Batch) (err error) {
 	c.basePlan = basePlan{
-		allowsFormat3: head.IsFormat3 || c.Merge, retainedPacks: make(map[bucketformat.PackName]bool), everReferenced: make(map[bucketformat.PackName]bool),
+		retainedPacks: make(map[bucketformat.PackName]bool), everReferenced: make(map[bucketformat.PackName]bool),
 		batchSnapshots: make(map[objectstore.Path]bool), tombstones: make(map[int64]*bucketformat.Tombstone),
 	}
 	if c.trustedBase, err = c.bucket.TrustedBase(ctx, head); err != nil {
@@ -116,7 +113,7 @@ func (c *gcAttempt) isWorthNewBase(lastOld int64) bool {
 }
 
 // lastBatchPastGrace lists the log, and returns the last batch that may become the base: all batches up to it are
-// older than the grace period. It returns zero if the log's format does not allow a base.
+// older than the grace period.
 func (c *gcAttempt) lastBatchPastGrace(ctx context.Context, head *batchlog.Batch) (int64, error) {
 	c.logObjects = make(map[int64]objectstore.ObjectMeta)
 	for meta, err := range c.bucket.Store.List(ctx, &objectstore.ListOptions{Prefix: batchlog.Prefix, Offset: string(batchlog.Path(c.tombstonedUpTo))}) {
@@ -126,9 +123,6 @@ func (c *gcAttempt) lastBatchPastGrace(ctx context.Context, head *batchlog.Batch
 		if n, ok := batchlog.ParsePath(meta.Path); ok {
 			c.logObjects[n] = meta
 		}
-	}
-	if !c.allowsFormat3 {
-		return 0, nil
 	}
 	if c.Grace < 0 {
 		return head.Number, nil

@@ -27,8 +27,6 @@
 //  7. Delete the snapshots and bundles that the base has made obsolete.
 //  8. On request, grow the trim over the old tombstones, and delete them.
 //
-// A log without any forget gets no base and no new packs, unless Options.Merge is set.
-//
 // Small files are embedded in batches, so step 1 has to download them. A GC therefore first plans from the spare
 // snapshot and the batches after it. Any writer could have forged that snapshot, so such a plan is carried out only
 // if it removes nothing.
@@ -66,7 +64,6 @@ const (
 type Options struct {
 	Grace          time.Duration
 	KeepTombstones time.Duration
-	Merge          bool
 	DryRun         bool
 	Workers        int
 	Repack         Repack

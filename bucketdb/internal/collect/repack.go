@@ -42,9 +42,6 @@ type repackStep []*sourcePack
 // planRepack chooses the packs to rewrite, and divides them into steps.
 func (c *gcAttempt) planRepack() {
 	c.repackedPacks = make(map[bucketformat.PackName]int64)
-	if !c.allowsFormat3 {
-		return
-	}
 	var step repackStep
 	size, chunks := int64(0), 0
 	sources := c.choosePacks()
