@@ -8,7 +8,6 @@ import (
 
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
-	"github.com/stardustdb/stardust/internal/storage/readset"
 )
 
 // FindRevision checks that revision has been committed, and returns the result of find on the latest state.
@@ -142,27 +141,4 @@ func (db *DB) commitsFrom(ctx context.Context, start int64, step func(*catalog.V
 			}
 		}
 	}
-}
-
-// UnmarkedBatches returns the entities that each batch after a revision has read, by the batch's revision. It leaves out
-// the batches that are marked as merges. Of the forgotten batches between two kept revisions, it finds only the last.
-func (db *DB) UnmarkedBatches(after int64) (map[int64][]int64, error) {
-	batches := make(map[int64][]int64)
-	err := db.Tree().WithoutCatchUp().Read(func(v *catalog.View) error {
-		err := v.AnnotationValues(readset.NodesAnnotation, func(row *catalog.AttributeRow) bool {
-			var read []int64
-			if row.Revision > after && json.Unmarshal(row.Value, &read) == nil {
-				batches[row.Revision] = read
-			}
-			return row.Revision > after
-		})
-		if err != nil {
-			return err
-		}
-		return v.AnnotationValues(tree.AttributeMerge, func(row *catalog.AttributeRow) bool {
-			delete(batches, row.Revision)
-			return row.Revision > after
-		})
-	})
-	return batches, WithOp(OpHistory, err)
 }
