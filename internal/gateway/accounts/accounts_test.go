@@ -10,6 +10,7 @@ import (
 	"github.com/stardustdb/stardust/internal/base/system"
 	"github.com/stardustdb/stardust/internal/gateway/accounts"
 	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/internal/testing/signedlink"
 )
 
 func file(t *testing.T) (*accounts.File, string) {
@@ -96,9 +97,10 @@ func TestATokenLetsInUntilItIsRemoved(t *testing.T) {
 }
 
 func TestALinkGrantsWhatWasSignedUntilItExpires(t *testing.T) {
-	f, _ := file(t)
-	now := time.Now()
-	text, err := f.Sign(&accounts.Link{Root: "a/b", At: 7, Expires: now.Add(time.Hour)})
+	path, now := filepath.Join(t.TempDir(), "accounts"), time.Now()
+	signedlink.WriteAccounts(t, path)
+	text := signedlink.Sign(t, &accounts.Link{Root: "a/b", At: 7, Expires: now.Add(time.Hour)})
+	f, err := accounts.Open(path, false)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -140,15 +142,14 @@ func TestAFileThatOthersMayReadIsRefused(t *testing.T) {
 }
 
 func FuzzCheckLink(f *testing.F) {
-	accountsFile, err := accounts.Open(filepath.Join(f.TempDir(), "accounts"), true)
+	path := filepath.Join(f.TempDir(), "accounts")
+	signedlink.WriteAccounts(f, path)
+	accountsFile, err := accounts.Open(path, false)
 	if err != nil {
 		f.Fatal(err)
 	}
 	now := time.Now()
-	text, err := accountsFile.Sign(&accounts.Link{Root: "a", Expires: now.Add(time.Hour)})
-	if err != nil {
-		f.Fatal(err)
-	}
+	text := signedlink.Sign(f, &accounts.Link{Root: "a", Expires: now.Add(time.Hour)})
 	f.Add(text)
 	f.Add("x.y")
 	f.Fuzz(func(t *testing.T, text string) {

@@ -2,7 +2,6 @@ package accounts
 
 import (
 	"crypto/hmac"
-	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
@@ -20,40 +19,8 @@ type revokedLink struct {
 // maxLinkLength bounds the length of a link's text.
 const maxLinkLength = 16 << 10
 
-// Sign returns the text of a link that is not stored. Such a link cannot be listed, shows its
-// Root to its holder, and ends when any user or token is removed or restricted further, since
-// its maker is unknown. [File.AddLink] has none of these drawbacks.
-func (f *File) Sign(l *Link) (string, error) {
-	key, err := f.linkKey()
-	if err != nil {
-		return "", err
-	}
-	text, err := json.Marshal(l)
-	if err != nil {
-		return "", err
-	}
-	encoded := base64.RawURLEncoding.EncodeToString(text)
-	return encoded + "." + base64.RawURLEncoding.EncodeToString(signature(key, encoded)), nil
-}
-
-// linkKey returns the key that signs links, creating it on first use.
-func (f *File) linkKey() ([]byte, error) {
-	if key := f.current(time.Time{}).LinkKey; len(key) == sha256.Size {
-		return key, nil
-	}
-	var key []byte
-	err := f.change(func(c *fileContent) error {
-		if len(c.LinkKey) != sha256.Size {
-			c.LinkKey = make([]byte, sha256.Size)
-			_, _ = rand.Read(c.LinkKey) // never fails
-		}
-		key = c.LinkKey
-		return nil
-	})
-	return key, err
-}
-
-// HasSignedLinks reports whether links of [File.Sign] may be in use.
+// HasSignedLinks reports whether signed links may be in use, which earlier releases have made. Such a link is not stored. So it
+// cannot be listed, and ends when any user or token is removed or restricted further, since its maker is unknown.
 func (f *File) HasSignedLinks() bool { return f.current(time.Time{}).LinkKey != nil }
 
 // parseSignedLink returns the link of a signed text, or nil if that is wrong or was revoked.

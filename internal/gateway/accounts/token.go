@@ -47,7 +47,7 @@ func (f *File) AddToken(t Token, s3 bool) (secret string, err error) {
 	return secret, err
 }
 
-// RemoveToken removes a token and ends the links that it may have made; see [File.Sign].
+// RemoveToken removes a token and ends the links that it may have made; see [File.HasSignedLinks].
 func (f *File) RemoveToken(name string) error {
 	return f.change(func(c *fileContent) error {
 		n := len(c.Tokens)

@@ -12,6 +12,7 @@ import (
 	"github.com/stardustdb/stardust/internal/gateway/accounts"
 	"github.com/stardustdb/stardust/internal/gateway/api"
 	"github.com/stardustdb/stardust/internal/gateway/server"
+	"github.com/stardustdb/stardust/internal/testing/signedlink"
 )
 
 func (w *world) put(path, content string) stardust.Record {
@@ -44,8 +45,7 @@ func (w *world) listed(user string) (lines []string) {
 func (w *world) linksTo(path string, at int64) []string {
 	w.t.Helper()
 	link := accounts.Link{Root: path, At: at, Made: time.Now(), Expires: time.Now().Add(time.Hour)}
-	signed, err := w.people.Sign(&link)
-	w.must(err)
+	signed := signedlink.Sign(w.t, &link)
 	stored, err := w.people.AddLink(&link)
 	w.must(err)
 	return []string{w.share(fmt.Sprintf(`{"path":%q,"at":%d}`, path, at)), "/s/" + stored + "/", "/s/" + signed + "/"}

@@ -19,6 +19,7 @@ import (
 	"github.com/stardustdb/stardust/internal/gateway/server"
 	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/logtest"
+	"github.com/stardustdb/stardust/internal/testing/signedlink"
 )
 
 const password = "correct horse"
@@ -50,7 +51,8 @@ func run(t *testing.T, open bool, options server.Options, serverOptions server.S
 	}
 	if !open {
 		w.accounts = filepath.Join(t.TempDir(), "accounts")
-		w.people, err = accounts.Open(w.accounts, true)
+		signedlink.WriteAccounts(t, w.accounts)
+		w.people, err = accounts.Open(w.accounts, false)
 		if err == nil {
 			err = w.people.SetUser(accounts.User{Name: "ann", Write: true}, password)
 		}

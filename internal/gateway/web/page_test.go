@@ -24,6 +24,7 @@ import (
 	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/internal/testing/signedlink"
 )
 
 // shotsVariable names the directory that gets screenshots of the page.
@@ -236,7 +237,9 @@ func TestTabsFollowAServerThatComesAndGoes(t *testing.T) {
 func TestThePageIsForThoseWhoMay(t *testing.T) {
 	t.Parallel()
 	drive(t, "people.mjs", func(db *stardust.DB, base string) (*server.Options, []string) {
-		people, err := accounts.Open(filepath.Join(t.TempDir(), "accounts"), true)
+		path := filepath.Join(t.TempDir(), "accounts")
+		signedlink.WriteAccounts(t, path)
+		people, err := accounts.Open(path, false)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -246,14 +249,8 @@ func TestThePageIsForThoseWhoMay(t *testing.T) {
 			t.Fatal(err)
 		}
 		expires := time.Now().Add(time.Hour)
-		file, err := people.Sign(&accounts.Link{Root: "readme.txt", Expires: expires})
-		if err != nil {
-			t.Fatal(err)
-		}
-		directory, err := people.Sign(&accounts.Link{Root: "docs", At: old.Revision - 1, Expires: expires})
-		if err != nil {
-			t.Fatal(err)
-		}
+		file := signedlink.Sign(t, &accounts.Link{Root: "readme.txt", Expires: expires})
+		directory := signedlink.Sign(t, &accounts.Link{Root: "docs", At: old.Revision - 1, Expires: expires})
 		err = errors.Join(people.SetUser(accounts.User{Name: "ann", Write: true}, password), people.SetUser(accounts.User{Name: "guest", Root: "docs"}, password),
 			people.SetUser(accounts.User{Name: "bob", Write: true, Root: "docs"}, password))
 		if err != nil {
