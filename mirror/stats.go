@@ -18,7 +18,7 @@ type Stats struct {
 	// LastScan is the latest finished remote scan; zero before the first.
 	LastScan ScanResult
 	// Startup counts what Open found in the directory.
-	Startup local.StartupResult
+	Startup StartupResult
 	// LastImmutableOverwrite is the path that Counters.ImmutableOverwrites has counted last; empty before the first.
 	LastImmutableOverwrite objectstore.Path
 }

@@ -14,7 +14,7 @@ packages="./internal/base/dust ./internal/storage/heap ./internal/storage/catalo
 
 # shellcheck disable=SC2046 # a list of words
 ${GO:-go} build $(${GO:-go} list -f '{{.ImportPath}} {{join .Deps " "}}' . ./bucketdb ./internal/... ./mirror/... ./objectstore/... ./slatedb/... |
-	grep -vE 'aws-sdk-go-v2/service|azure-sdk-for-go|cloud.google.com' | cut -d' ' -f1)
+	grep -vE '/internal/gateway/|aws-sdk-go-v2/service|azure-sdk-for-go|cloud.google.com' | cut -d' ' -f1)
 
 if $native; then
 	# shellcheck disable=SC2086 # a list of words

@@ -23,7 +23,6 @@ import (
 	"sync"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/history"
 	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/gateway/accounts"
 	"github.com/stardustdb/stardust/internal/nodes"
@@ -47,7 +46,7 @@ type linkState struct {
 	// latest is the revision at which this was found, and stamp the [newestRevisionOnPath] of the target then.
 	latest, stamp int64
 	// saves has the last save that passed the link on, which the accounts file may lack.
-	saves history.Saves
+	saves savedFile
 }
 
 // linkStates remembers the states of stored links, by their IDs. It is safe for concurrent use.
@@ -138,7 +137,7 @@ func (s *Site) stateAfterSaves(link *accounts.Link, now *stardust.Snapshot, know
 	}
 	shared, errShared := s.sharedEntity(link)
 	made, errMade := s.linkCreationRevision(link)
-	saves, errSaves := history.FollowSaves(s.db, link.Root, cmp.Or(f.displaced, shared), made, s.options.Now())
+	saves, errSaves := followSaves(s.db, link.Root, cmp.Or(f.displaced, shared), made, s.options.Now())
 	now, errNow := s.db.Snapshot() // a new snapshot, which includes those saves
 	err := cmp.Or(errShared, errMade, errSaves, errNow)
 	switch {
@@ -291,7 +290,7 @@ func (s *Site) findRevisionWithOldContent(link *accounts.Link, past nodes.PathHi
 	}
 	// Not linkCreationRevision, which is the revision of the last save once that has passed the link on.
 	made := func() (int64, error) { return s.links.at(s.db, link.Made) }
-	found, err := history.FindRevival(s.db, past, shared, made)
+	found, err := findRevival(s.db, past, shared, made)
 	if err != nil || found.Revision == 0 {
 		return 0, 0, err
 	}

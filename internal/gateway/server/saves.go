@@ -1,4 +1,4 @@
-package history
+package server
 
 import (
 	"cmp"
@@ -11,8 +11,8 @@ import (
 	"github.com/stardustdb/stardust/internal/nodes"
 )
 
-// Saves says what became of a file that programs have saved as new nodes.
-type Saves struct {
+// savedFile says what became of a file that programs have saved as new nodes.
+type savedFile struct {
 	// Left is the revision that took the first node from the path; zero if none has.
 	Left int64
 	// Entity is the node of the last save, which came to the path at Revision. Both are zero without a save.
@@ -21,12 +21,12 @@ type Saves struct {
 	Pending bool
 }
 
-// FollowSaves follows a node at a path through its saves after a revision. A save renames a file that was
+// followSaves follows a node at a path through its saves after a revision. A save renames a file that was
 // just written over the old one. Or it sets the old one aside, puts a new one in its place, and then
 // deletes the old one or keeps it under a backup's name. It stops where the history is forgotten.
 //
 // It returns the errors of reading a tree, and is safe for concurrent use.
-func FollowSaves(db *stardust.DB, path string, entity, after int64, now time.Time) (found Saves, _ error) {
+func followSaves(db *stardust.DB, path string, entity, after int64, now time.Time) (found savedFile, _ error) {
 	past, err := nodes.HistoryOfPath(db.Tree(), 0, path)
 	if err != nil {
 		return found, err
@@ -35,7 +35,7 @@ func FollowSaves(db *stardust.DB, path string, entity, after int64, now time.Tim
 	i := slices.IndexFunc(all, func(s follow.Stay) bool { return s[0].Record.Entity == entity && s[len(s)-1].Until > after })
 	for ; i >= 0; i++ {
 		left := all[i][len(all[i])-1]
-		if left.Until == 0 || isDirectory(left) {
+		if left.Until == 0 || left.Record.Kind == stardust.KindDirectory {
 			break
 		}
 		found.Left = cmp.Or(found.Left, left.Until)
@@ -49,39 +49,39 @@ func FollowSaves(db *stardust.DB, path string, entity, after int64, now time.Tim
 	return found, nil
 }
 
-// Revival is a write that gave a file the content of another file, which had had its path before. A restore does
+// revival is a write that gave a file the content of another file, which had had its path before. A restore does
 // that if it goes back to before the present file was made.
-type Revival struct {
+type revival struct {
 	// Revision is that of the write; zero if there was none.
 	Revision int64
 	// Source is the revision at which the other file had got that content.
 	Source int64
 }
 
-// FindRevival returns the first revival of the file that has, or had, a path as the node entity. The file includes
-// the nodes that it was saved from; see [FollowSaves]. Only writes after a revision count, and only if the file had not
+// findRevival returns the first revival of the file that has, or had, a path as the node entity. The file includes
+// the nodes that it was saved from; see [followSaves]. Only writes after a revision count, and only if the file had not
 // had that content by then. after returns that revision, and is called only if it matters. A directory has no revival.
 //
 // It returns the errors of reading a tree and those of after, and is safe for concurrent use.
-func FindRevival(db *stardust.DB, past nodes.PathHistory, entity int64, after func() (int64, error)) (Revival, error) {
+func findRevival(db *stardust.DB, past nodes.PathHistory, entity int64, after func() (int64, error)) (revival, error) {
 	all := follow.SplitIntoStays(past.Versions())
 	last := len(all) - 1
 	for last >= 0 && all[last][0].Record.Entity != entity {
 		last--
 	}
 	if last < 0 || !repeatsContent(all[:last+1]) {
-		return Revival{}, nil
+		return revival{}, nil
 	}
 	since, err := after()
 	if err != nil {
-		return Revival{}, err
+		return revival{}, err
 	}
 	first, check := last, follow.NewSaveCheck(db, db.Tree())
 	for first > 0 && check.IsSameFile(all[first-1][len(all[first-1])-1], all[first][0], since) {
 		first--
 	}
 	if check.Err != nil {
-		return Revival{}, check.Err
+		return revival{}, check.Err
 	}
 	others := make(map[stardust.Digest]int64)
 	for _, v := range slices.Concat(all[:first]...) {
@@ -90,11 +90,11 @@ func FindRevival(db *stardust.DB, past nodes.PathHistory, entity int64, after fu
 	for _, v := range slices.Concat(all[first : last+1]...) {
 		source := others[v.Record.Digest]
 		if v.Since > since && source != 0 && v.Record.Size > 0 {
-			return Revival{Revision: v.Since, Source: source}, nil
+			return revival{Revision: v.Since, Source: source}, nil
 		}
 		delete(others, v.Record.Digest)
 	}
-	return Revival{}, nil
+	return revival{}, nil
 }
 
 // repeatsContent reports whether two of the nodes that have had a path had the same nonempty
