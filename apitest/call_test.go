@@ -146,12 +146,12 @@ func TestMalformedCallsNameTheMember(t *testing.T) {
 
 func TestParseOptionsTakesTheOptionsOfTheSpec(t *testing.T) {
 	need.Also32Bit(t)
-	got, err := stardust.ParseOptions(parse(t, `plugins {objects {}} memoryBudget 1000 readOnly true mustExist true lockTimeout 1500`))
+	got, err := documents.ParseOptions(parse(t, `plugins {objects {}} memoryBudget 1000 readOnly true mustExist true lockTimeout 1500`))
 	if err != nil || got.Plugins.Objects == nil || got.MemoryBudget != 1000 || !got.ReadOnly || !got.MustExist || got.LockTimeout != 1500*time.Millisecond {
 		t.Errorf("%+v, %v", got, err)
 	}
 	for _, text := range []string{`{}`, `plugins {}`} {
-		if got, err := stardust.ParseOptions(parse(t, text)); err != nil || got.Plugins.Objects != nil {
+		if got, err := documents.ParseOptions(parse(t, text)); err != nil || got.Plugins.Objects != nil {
 			t.Errorf("%s: %+v, %v", text, got, err)
 		}
 	}
@@ -170,11 +170,11 @@ func TestParseOptionsTakesTheOptionsOfTheSpec(t *testing.T) {
 		`lockTimeout 999999999999`:           "lockTimeout",
 		`plugins {objects {}} logger stdout`: "logger",
 	} {
-		if _, err := stardust.ParseOptions(parse(t, text)); !errors.Is(err, stardust.StatusInvalidArgument) || !strings.Contains(err.Error(), names) {
+		if _, err := documents.ParseOptions(parse(t, text)); !errors.Is(err, stardust.StatusInvalidArgument) || !strings.Contains(err.Error(), names) {
 			t.Errorf("%s: %v, want invalid_argument that names %s", text, err, names)
 		}
 	}
-	if _, err := stardust.ParseOptions(nil); !errors.Is(err, stardust.StatusClosed) {
+	if _, err := documents.ParseOptions(nil); !errors.Is(err, stardust.StatusClosed) {
 		t.Errorf("no document: %v", err)
 	}
 }

@@ -510,7 +510,7 @@ func TestZeroAndNilValuesReturnErrors(t *testing.T) {
 		"HoldWrites": first(db.HoldWrites(ctx)),
 		"Attributes": first(nodes.LatestAttributes(db, 1)),
 		"Patch":      first(db.Patch(1, parse(t, `{a 1}`), 0)),
-		"Parse":      first(stardust.ParseOptions(document)),
+		"Parse":      first(documents.ParseOptions(document)),
 		"Decode":     document.Decode(new(any)),
 		"JSON":       first(document.JSON()),
 	} {

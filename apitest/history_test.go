@@ -19,8 +19,11 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/db/core"
+	"github.com/stardustdb/stardust/internal/db/engine"
+	"github.com/stardustdb/stardust/internal/db/retain"
 	"github.com/stardustdb/stardust/internal/history/reads"
 	"github.com/stardustdb/stardust/internal/nodes"
+	"github.com/stardustdb/stardust/internal/testing/access"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -569,7 +572,11 @@ func TestGraceKeepsWhatWasJustTheLatest(t *testing.T) {
 		revisions = append(revisions, latest(t, db))
 		pass(wait)
 	}
-	if got := kept(t, db, stardust.ForgetOptions{KeepLast: 1, Grace: time.Minute}); !slices.Equal(got, revisions[1:]) {
+	_, err := access.Engine(db).Forget(t.Context(), engine.ForgetOptions{Policy: retain.Policy{Last: 1}, GracePeriod: time.Minute})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := kept(t, db, stardust.ForgetOptions{KeepLast: -1}); !slices.Equal(got, revisions[1:]) {
 		t.Errorf("kept %v of %v", got, revisions)
 	}
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/db/core"
+	"github.com/stardustdb/stardust/internal/documents"
 	"github.com/stardustdb/stardust/internal/storage/container"
 	"github.com/stardustdb/stardust/internal/testing/access"
 	"github.com/stardustdb/stardust/internal/testing/need"
@@ -271,7 +272,7 @@ func TestOptionsOfADocumentEncrypt(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer document.Close()
-		return stardust.ParseOptions(document)
+		return documents.ParseOptions(document)
 	}
 	o, err := read(`encryption {identities ["` + testIdentity + `"] recipients [a b] passphrase "p q" optional true}`)
 	if err != nil || fmt.Sprintf("%v %s %v %d", o.Encryption.Recipients, o.Encryption.Passphrase, o.Encryption.Optional, len(o.Encryption.Identities)) != "[a b] p q true 1" {

@@ -24,7 +24,7 @@ func TestWritesAndConditionsSeeWhatAnotherMachineWrote(t *testing.T) {
 	store := memory.New(nil)
 	machine := func() *world {
 		db, err := bucketdb.Open(t.Context(), store, filepath.Join(t.TempDir(), "db"), &bucketdb.LiveOptions{
-			Every: time.Hour, Database: &stardust.Options{Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}},
+			Every: time.Hour, StaleReads: true, Database: &stardust.Options{Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}},
 		})
 		kit.Must(t, err)
 		t.Cleanup(func() { _ = db.Close() })
