@@ -124,7 +124,9 @@ func (b *badBucket) operations() map[string]func(context.Context) error {
 			}
 			return err
 		},
-		"gc": func(ctx context.Context) error { _, err := GC(ctx, b.store, &GCOptions{Grace: -1}); return err },
+		"gc": func(ctx context.Context) error { // which must not merge the packs that the test expects to stay
+			return errOf(GC(ctx, b.store, &GCOptions{Grace: -1, Repack: RepackNone}))
+		},
 	}
 }
 
