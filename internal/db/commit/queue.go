@@ -260,7 +260,7 @@ func (q *Queue) commit(r *request) (int64, error) {
 			return 0, ErrClosed
 		}
 	}
-	if r.err != nil && r.err == r.ctx.Err() { //nolint:errorlint // only the bare error, of a wait that ended just as its turn came
+	if r.err != nil && r.err == r.ctx.Err() { // only the bare error, of a wait that ended just as its turn came
 		return 0, errCanceledWhileWaiting(r.ctx)
 	}
 	return r.revision, r.err
