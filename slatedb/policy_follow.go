@@ -108,7 +108,7 @@ func (p *Policy) observeLatest(ctx context.Context, handle mirror.Handle, known 
 		return handle.GetRemote(ctx, last.Meta.Path)
 	})
 	if follows && errors.Is(err, ErrNoDatabase) { // a listing that lags must not cost the copies
-		last = slateformat.Stored{known.newest.ID, objectstore.ObjectMeta{Path: slateformat.ManifestPath(from.Root, known.newest.ID)}}
+		last = slateformat.Stored{ID: known.newest.ID, Meta: objectstore.ObjectMeta{Path: slateformat.ManifestPath(from.Root, known.newest.ID)}}
 		data, err = handle.GetRemote(ctx, last.Meta.Path)
 	}
 	switch {

@@ -42,6 +42,7 @@ func (k Kind) Folder() string {
 	return ""
 }
 
+// Suffix returns the ending of the file names of this kind.
 func (k Kind) Suffix() string {
 	switch k {
 	case KindManifest:

@@ -98,6 +98,7 @@ func ReadCompactions(ctx context.Context, store objectstore.Store, root objectst
 	return DecodeCompactionsAt(path, id, data)
 }
 
+// DecodeCompactionsAt is [DecodeCompactions] for the object with an id, whose path an error names.
 func DecodeCompactionsAt(path objectstore.Path, id uint64, data []byte) (*Compactions, error) {
 	cs, err := DecodeCompactions(data)
 	if err != nil {

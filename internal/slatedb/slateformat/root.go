@@ -51,6 +51,7 @@ func PossibleRoots(given objectstore.Path) []objectstore.Path {
 	return []objectstore.Path{root, given}
 }
 
+// FirstWithManifest returns the first of the roots that has a manifest, or [ErrNoDatabase].
 func FirstWithManifest(ctx context.Context, list lister, roots []objectstore.Path) (objectstore.Path, error) {
 	for _, root := range roots {
 		for _, err := range ListNumbered(ctx, list, Name{Root: root, Kind: KindManifest}, false) {
