@@ -53,5 +53,3 @@ type S3Verbatim struct {
 	// final, not as damage on the way.
 	OnSHA256Signed func()
 }
-
-type ()
