@@ -70,7 +70,7 @@ func (h *handover) acquire(ctx context.Context, mayRequest bool, waiting func())
 	var seen bucketformat.Claim // the claim at the last read, if this machine had to wait
 	var since time.Time         // since when that was unchanged, and the bucket was reachable
 	for {
-		isSilent := !since.IsZero() && time.Since(since) >= silenceLimit //nolint:forbidigo // waits take real time
+		isSilent := !since.IsZero() && time.Since(since) >= silenceLimit
 		claim, err := h.log.update(ctx, func(claim bucketformat.Claim) (bucketformat.Claim, error) {
 			if !mayRequest && hasAnswered(seen, claim) && claim.Holder != h.record.id {
 				return claim, ErrReplaced
