@@ -145,11 +145,13 @@ func runGroup(cmd *cobra.Command, args []string) error {
 		return ui.Usagef("a subcommand is required")
 	}
 	text := fmt.Sprintf("there is no command %q", args[0])
-	if _, err := os.Stat(args[0]); err == nil && !cmd.HasParent() {
+	cmd.SuggestionsMinimumDistance = min(2, len(args[0])/2) // or every short command would resemble a short word
+	similar := cmd.SuggestionsFor(args[0])
+	isVerb := slices.ContainsFunc(cmd.Commands(), func(c *cobra.Command) bool { return slices.Contains(c.SuggestFor, args[0]) })
+	if _, err := os.Stat(args[0]); err == nil && !cmd.HasParent() && !isVerb {
 		return ui.Usagef("%s; the command comes first, such as %s", text, ui.Command("ls", args[0]))
 	}
-	cmd.SuggestionsMinimumDistance = min(2, len(args[0])/2) // or every short command would resemble a short word
-	if similar := cmd.SuggestionsFor(args[0]); len(similar) > 0 {
+	if len(similar) > 0 {
 		slices.Sort(similar)
 		text += "; did you mean " + strings.Join(slices.Compact(similar), " or ") + "?"
 	}
