@@ -236,9 +236,12 @@ func (p *payloads) chunk(e catalog.ChunkRef) (d digest.Digest, sure bool) {
 		}
 		return c.Digest, true
 	}
-	for _, d := range p.Digests[e.Chunk] {
-		if is(d) {
-			return d, false
+	// The digest of the payload with the same id is among these, and counts only if no other fits.
+	for _, isOfPayload := range []bool{false, true} {
+		for _, d := range p.Digests[e.Chunk] {
+			if is(d) && (d == p.byID[e.Chunk]) == isOfPayload {
+				return d, false
+			}
 		}
 	}
 	if candidates := p.unnamed[e.Size]; len(candidates) == 1 {
