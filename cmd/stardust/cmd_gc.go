@@ -108,7 +108,6 @@ stays. --repack none reads no pack, which suits cold storage classes.
 Each batch of the old log leaves a tombstone, an object of 100 bytes. --keep-tombstones
 deletes tombstones once they have that age. It does so only for batches that are written
 after its first use. A replica that was away for longer may need a new clone.
-Do not give it while a release up to 0.5 writes to the bucket, which could lose commits.
 
 If a needed pack is missing, gc fails and deletes nothing. It also writes a spare copy
 of the tables, so that clone --salvage works after the loss of any one object.
