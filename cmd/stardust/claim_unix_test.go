@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/internal/base/system"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
@@ -21,7 +22,7 @@ import (
 func leaveClaim(t *testing.T, dir string, site system.Site, host string) {
 	t.Helper()
 	text, err := json.Marshal(map[string]any{
-		"mount": site.Mount, "paths": site.Paths, "machine": site.Machine, "boot": site.Boot,
+		"mount": site.Mount, "paths": site.Paths, "machine": site.Machine, "boot": site.Boot, "name": site.Name,
 		"holder": map[string]any{"PID": 1, "Host": host}, "path": "/mnt/nas/db", "writes": true,
 	})
 	if err != nil {
@@ -78,7 +79,11 @@ func deadMachinesCopy(t *testing.T) string {
 	server := startServer(t, dir)
 	succeeds(t, dir, "put db a /a")
 	kill(server)
-	leaveClaim(t, dir, system.Site{Mount: "x", Paths: "x", Machine: "x", Boot: "x"}, "3f2a9c")
+	t.Setenv(system.MachineVariable, "3f2a9c")
+	dead, err := system.SiteOf(dir)
+	kit.Must(t, err)
+	t.Setenv(system.MachineVariable, "")
+	leaveClaim(t, dir, system.Site{Mount: "x", Paths: "x", Machine: "x", Boot: "x", Name: dead.Name}, "3f2a9c")
 	return dir
 }
 

@@ -267,12 +267,17 @@ func TestReplicateCatchesUpOrReplays(t *testing.T) {
 func TestReplicateNamesTheConflictsOfItsLastCommits(t *testing.T) {
 	s := newService(t)
 	s.mustEnd(s.start("echo first | stardust put db - /a; stardust mkdir db gone"), 0, "")
-	p := s.start(`trap 'echo ours | stardust put db - /a; stardust rm -r db gone; exit 5' TERM` + idle)
+	p := s.start(`trap 'exit 5' TERM` + idle)
 	p.expect(t, "ready")
+	s.signal(p, syscall.SIGSTOP) // or it would notice the other's commits, and refuse the service's
+	kit.Must(t, os.WriteFile(filepath.Join(s.dir, "a"), []byte("ours"), 0o600))
+	s.do("put", "db", "a", "/a")
+	s.do("rm", "-r", "db", "gone")
 	kit.Must(t, os.WriteFile(filepath.Join(s.dir, "a"), []byte("theirs"), 0o600))
 	s.do("put", s.url, "a", "/a")
 	s.do("mkdir", s.url, "gone/used")
 	s.signal(p, syscall.SIGTERM)
+	s.signal(p, syscall.SIGCONT)
 	p.expectAll(t, "conflict: /a: this file's version is /a.conflict-", "conflict: /gone: this file's change was left out", "db.diverged has what was left out")
 	s.mustEnd(p, 1, "db.diverged until you have copied what you need")
 	s.mustEnd(s.elsewhere().start("stardust cat db $(stardust ls db | grep conflict) | grep ours"), 0, "")
