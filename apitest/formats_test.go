@@ -345,13 +345,12 @@ func TestTheFormatIsAsDocumented(t *testing.T) {
 	if packed != 1 {
 		t.Errorf("%d compressed chunks", packed)
 	}
-	settings := map[string]string{"compression": "zstd"}
+	settings := map[string]string{"compression": "zstd", "indexes": "built"}
 	rows(t, c, `SELECT concat_ws(' ', files, directories, payloads, bytes, chunks, sizes, stored, 0, 0) FROM
 		(SELECT count(payload) AS files, count(*) - count(payload) AS directories FROM node),
 		(SELECT count(*) AS payloads, sum(size) AS bytes FROM payload),
 		(SELECT count(*) AS chunks, sum(size & 0xFFFFFFFF) AS sizes, sum(iif(size >> 32, size >> 32, size)) AS stored FROM chunk)`,
 		func(s *sqlite3.Stmt) { settings["totals"] = s.ColumnText(0) })
-	rows(t, c, `SELECT max(id) || ' 0' FROM log`, func(s *sqlite3.Stmt) { settings["elements"] = s.ColumnText(0) })
 	rows(t, c, `SELECT name, value, crc FROM setting`, func(s *sqlite3.Stmt) {
 		name, value := s.ColumnBlob(0, nil), s.ColumnBlob(1, nil)
 		if string(name) == "plain" { // any count

@@ -176,7 +176,7 @@ func withManyChunks(t *testing.T) *session {
 	_, err := store(s.db, noise.Bytes(1, 1<<20))
 	kit.Must(t, err)
 	batch := s.db.Tree().NewBatch(nil)
-	for i := range 2100 {
+	for i := range 2300 {
 		kit.Must(t, batch.WriteFile(fmt.Sprint("many/", i), fmt.Append(nil, i), &stardust.PutOptions{Parents: true}))
 	}
 	_, err = batch.Commit()

@@ -23,6 +23,7 @@ import (
 	"github.com/stardustdb/stardust/internal/db/commit"
 	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/db/payload"
+	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 	"github.com/stardustdb/stardust/internal/storage/container"
@@ -703,7 +704,7 @@ func (u *user) shuffle(random *rand.Rand, calls int, forgets bool, past versions
 
 // replayLog applies the log to empty tables, as a clone does.
 func (u *user) replayLog() error {
-	to, err := catalog.Open("file::memory:", catalog.Options{})
+	to, err := catalog.Open("file::memory:", catalog.Options{Terms: tree.Terms})
 	if err != nil {
 		return err
 	}

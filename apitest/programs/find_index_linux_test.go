@@ -11,7 +11,6 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -27,14 +26,13 @@ func TestAnIndexWaitsUntilTheDiskHasRoom(t *testing.T) {
 	t.Parallel()
 	stored, err := os.ReadFile(largeOlderFile(t))
 	ok(t, err)
-	volume := mountVolume(t, 3*len(stored))
+	volume := mountVolume(t, len(stored)+2<<20)
 	file := filepath.Join(volume, "db")
 	ok(t, os.WriteFile(file, stored, 0o600))
 	writeInTwoSessions(t, file, stardust.Options{}, "bytes of free space")
 	ok(t, syscall.Mount("tmpfs", volume, "tmpfs", syscall.MS_REMOUNT, "size=32m"))
-	db, tree := openAt(t, file, nil)
-	write(t, tree, "/next", "")
-	wantIndexes(t, db, "both")
+	db, _ := openAt(t, file, nil)
+	wantIndexes(t, db, true)
 }
 
 // leaveFree resizes a volume so that it has this many free bytes.
@@ -46,27 +44,27 @@ func leaveFree(t *testing.T, volume string, free int64) {
 	ok(t, syscall.Mount("tmpfs", volume, "tmpfs", syscall.MS_REMOUNT, fmt.Sprint("size=", used+free)))
 }
 
-func TestARemovalOnAFullDiskNeedsNoRoomForTheElementIndex(t *testing.T) {
+func TestARemovalOnAFullDiskNeedsNoRoomForTheIndex(t *testing.T) {
 	need.Ask(t, need.Mount)
 	t.Parallel()
 	const files = 400
 	var labels strings.Builder // a file's rows for these lie on different pages
-	for i := range 60 {
-		fmt.Fprint(&labels, " label", i)
+	for i := range 35 {
+		fmt.Fprint(&labels, " label", i, "-%[1]d", strings.Repeat("x", 90))
 	}
 	volume := mountVolume(t, 32<<20)
 	file := filepath.Join(volume, "db")
 	db, tree := openAt(t, file, nil)
-	putAll(t, tree, manyFiles(files, func(i int) string { return fmt.Sprintf("labels [secret%05d%s]", i, &labels) })...)
-	wantIndexes(t, db, "both")
+	putAll(t, tree, manyFiles(files, func(i int) string { return fmt.Sprintf("labels [all secret%05d"+labels.String()+"]", i) })...)
+	wantIndexes(t, db, true)
 	ok(t, db.Close())
 
 	var log bytes.Buffer
 	db, tree = openAt(t, file, &stardust.Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	leaveFree(t, volume, 120<<10)
 	ok(t, tree.Delete("/files/00007", nil))
-	wantIndexes(t, db, "attributes")
-	wantCount(t, tree, stardust.Filter{"labels": "label1"}, files-1)
+	wantIndexes(t, db, false)
+	wantCount(t, tree, stardust.Filter{"labels": "all"}, files-1)
 	wantSound(t, db)
 
 	leaveFree(t, volume, 32<<20)
@@ -76,9 +74,8 @@ func TestARemovalOnAFullDiskNeedsNoRoomForTheElementIndex(t *testing.T) {
 	if bytes.Contains(stored, []byte("secret00008")) {
 		t.Error("the pages of the dropped index keep an erased label")
 	}
-	write(t, tree, "/next", "")
-	kit.Eventually(t, "the index is built again", func() bool { return indexesOf(t, db) == "both" })
-	wantCount(t, tree, stardust.Filter{"labels": "label1"}, files-2)
+	wantIndexes(t, db, true)
+	wantCount(t, tree, stardust.Filter{"labels": "all"}, files-2)
 	wantSound(t, db)
 	ok(t, db.Close())
 	if strings.Count(log.String(), "queries are slower") != 1 {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"log/slog"
+	"math"
 	"os"
 	"path/filepath"
 	"strings"
@@ -14,23 +15,20 @@ import (
 	"github.com/ncruces/go-sqlite3"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
 	"github.com/stardustdb/stardust/internal/storage/container"
 	"github.com/stardustdb/stardust/internal/testing/access"
-	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
-// These statements leave a file without an index, or with one that has fallen behind.
-const (
-	dropAttributeIndex = `DROP INDEX attribute_value; DROP INDEX attribute_long_value;`
-	dropElementIndex   = `DROP TABLE element; DELETE FROM setting WHERE name = CAST('elements' AS BLOB);`
-	emptyElementIndex  = `DELETE FROM element; DELETE FROM setting WHERE name = CAST('elements' AS BLOB);`
-	// The commits between these two do not reach the element index.
-	saveElementIndex = `CREATE TABLE saved AS SELECT * FROM element;
-		CREATE TABLE saved_state AS SELECT * FROM setting WHERE name = CAST('elements' AS BLOB);`
-	restoreElementIndex = `DELETE FROM element; INSERT INTO element SELECT * FROM saved; REPLACE INTO setting SELECT * FROM saved_state;
-		DROP TABLE saved; DROP TABLE saved_state;`
-)
+// dropIndexes leaves a file without its indexes.
+const dropIndexes = `DROP TABLE term; DROP INDEX payload_size; DELETE FROM setting WHERE name = CAST('indexes' AS BLOB);`
+
+// abandonIndexes does to an open database what damage in its indexes does: they fall behind until a compaction.
+func abandonIndexes(t *testing.T, db *stardust.DB) {
+	t.Helper()
+	ok(t, access.Engine(db).Catalog.Write(t.Context(), func(tx *catalog.Tx) error { return tx.SetSetting("indexes", fmt.Sprint(int64(math.MaxInt64))) }))
+}
 
 // runSQL changes the tables of a closed file.
 func runSQL(t *testing.T, file, statements string) {
@@ -42,17 +40,11 @@ func runSQL(t *testing.T, file, statements string) {
 	ok(t, conn.Exec(`PRAGMA secure_delete = ON;`+statements), conn.Close(), c.Close())
 }
 
-func indexesOf(t *testing.T, db *stardust.DB) string {
+func wantIndexes(t *testing.T, db *stardust.DB, want bool) {
 	t.Helper()
 	info, err := db.Info()
-	ok(t, err)
-	return map[[2]bool]string{{}: "none", {true}: "attributes", {false, true}: "elements", {true, true}: "both"}[[2]bool{info.AttributeIndex, info.ElementIndex}]
-}
-
-func wantIndexes(t *testing.T, db *stardust.DB, want string) {
-	t.Helper()
-	if got := indexesOf(t, db); got != want {
-		t.Fatalf("the file has the indexes %q, want %q", got, want)
+	if ok(t, err); info.AttributeIndex != want || info.ElementIndex != want {
+		t.Fatalf("the file has its indexes: %t and %t, want %t", info.AttributeIndex, info.ElementIndex, want)
 	}
 }
 
@@ -74,121 +66,87 @@ func labelledFile(t *testing.T, files int, title, statements string) string {
 	return file
 }
 
-func TestAnOlderFileGetsItsIndexesByAWriteAndNotByAQuery(t *testing.T) {
+func TestAFileGetsItsIndexesFromAWriterAndNotFromAReader(t *testing.T) {
 	t.Parallel()
-	file := labelledFile(t, 2, "", dropAttributeIndex+dropElementIndex)
+	file := labelledFile(t, 2, "", dropIndexes)
 	for _, readOnly := range []bool{true, false} {
 		db, tree := openAt(t, file, &stardust.Options{ReadOnly: readOnly})
+		wantIndexes(t, db, !readOnly)
 		wantFound(t, tree, stardust.Filter{"n": 1, "labels": "all"}, nil, "/files/00001")
+		wantSound(t, db)
 		ok(t, db.Close())
 	}
-	db, tree := openAt(t, file, nil)
-	wantIndexes(t, db, "none")
-	putAll(t, tree, "/b", "n 1")
-	wantIndexes(t, db, "both")
-	wantFound(t, tree, stardust.Filter{"n": 1}, nil, "/b /files/00001")
-	wantSound(t, db)
 }
 
-func TestOnlyAFileWithElementsGetsTheirIndex(t *testing.T) {
-	t.Parallel()
-	db, tree := openAt(t, newPath(t), nil)
-	putAll(t, tree, manyFiles(5000, func(int) string { return `owner ada, "stardust/file" {mode "0644"}` })...)
-	wantIndexes(t, db, "attributes")
-	putAll(t, tree, "/object", `"stardust/tags" {env prod}`)
-	kit.Eventually(t, "the index is built", func() bool { return indexesOf(t, db) == "both" })
-	wantSound(t, db)
-}
-
-func TestTheElementIndexIsBuiltBetweenWritesAndErases(t *testing.T) {
-	t.Parallel()
-	const files = 9000
-	db, tree := openAt(t, labelledFile(t, files, "", dropElementIndex), nil)
-	edits := 0
-	kit.Eventually(t, "the index is built", func() bool {
-		edits++
-		putAll(t, tree, fmt.Sprintf("/files/%05d", edits), "labels [new]", fmt.Sprintf("/files/%05d", files-edits), "labels [new]")
-		if edits == 2 {
-			ok(t, errorOf(db.Erase(t.Context(), "/files/08000", nil)))
-		}
-		return edits >= 2 && indexesOf(t, db) == "both"
-	})
-	wantCount(t, tree, stardust.Filter{"labels": "new"}, int64(2*edits))
-	wantCount(t, tree, stardust.Filter{"labels": "all"}, int64(files-2*edits-1))
-	wantSound(t, db)
-}
-
-func TestAShortCommandBuildsTheElementIndexUnlessWritesAreHeld(t *testing.T) {
-	t.Parallel()
-	file := labelledFile(t, 5000, "", dropElementIndex)
-	db, tree := openAt(t, file, nil)
-	write(t, tree, "/first", "")
-	ok(t, errorOf(db.HoldWrites(t.Context())))
-	whenHeld := indexesOf(t, db)
-	ok(t, db.Close())
-	db, tree = openAt(t, file, nil)
-	wantIndexes(t, db, whenHeld)
-	write(t, tree, "/second", "")
-	ok(t, db.Close())
-	db, _ = openAt(t, file, nil)
-	wantIndexes(t, db, "both")
-}
-
-func TestCatchingUpAndForgettingCostWhatHasChanged(t *testing.T) {
+func TestAForgetKeepsTheIndexAndCostsWhatHasChanged(t *testing.T) {
 	t.Parallel()
 	const files = 3000
-	file := labelledFile(t, files, "", saveElementIndex)
-	db, tree := openAt(t, file, nil)
+	db, tree := openAt(t, labelledFile(t, files, "", ""), nil)
 	putAll(t, tree, "/files/00001", "labels [new]")
-	ok(t, db.Close())
-	runSQL(t, file, restoreElementIndex)
-	db, tree = openAt(t, file, nil)
-	for _, name := range []string{"/after-older-writes", "/after-a-forget"} {
-		access.SQLiteSteps(db)
-		ok(t, errorOf(tree.Mkdir(name, nil)))
-		wantFound(t, tree, stardust.Filter{"labels": "new"}, nil, "/files/00001")
-		if steps := access.SQLiteSteps(db); steps > 2*files {
-			t.Errorf("%s: a write and a query took %d of SQLite's steps", name, steps)
-		}
-		ok(t, errorOf(db.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 1})))
-		wantIndexes(t, db, "both")
+	ok(t, errorOf(db.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 1})))
+	access.SQLiteSteps(db)
+	ok(t, errorOf(tree.Mkdir("/after", nil)))
+	wantFound(t, tree, stardust.Filter{"labels": "new"}, nil, "/files/00001")
+	wantCount(t, tree, stardust.Filter{"labels": "all"}, files-1)
+	if steps := access.SQLiteSteps(db); steps > files {
+		t.Errorf("a write and two queries took %d of SQLite's steps", steps)
 	}
 	wantSound(t, db)
+}
+
+func TestADotReachesIntoAnObject(t *testing.T) {
+	t.Parallel()
+	db, tree := openAt(t, newPath(t), nil)
+	putAll(t, tree, "/a", "metrics {loss 0.9}", "/b", "metrics {loss 0.1}", "/c", `"metrics.loss" 0.5, metrics {loss 0}`, "/d", "metrics [{loss 0.2} {loss 0.9}]")
+	wantFound(t, tree, nil, &stardust.FindOptions{OrderBy: "metrics.loss"}, "/b /c /a /d")
+	wantFound(t, tree, stardust.Filter{"metrics.loss": stardust.Filter{"$lt": 0.3}}, nil, "/b /d")
+	wantFound(t, tree, nil, &stardust.FindOptions{Where: []string{"metrics.loss=0,9"}}, "/a /d")
+	wantFound(t, tree, stardust.Filter{"metrics": stardust.Filter{"loss": 0}}, nil, "/c")
+	putAll(t, tree, "/c", "metrics {loss 0.5}") // the attribute and the member now have the same term
+	wantFound(t, tree, nil, &stardust.FindOptions{OrderBy: "metrics.loss"}, "/b /c /a /d")
+	putAll(t, tree, "/c", "metrics none")
+	wantCount(t, tree, stardust.Filter{"metrics.loss": 0.5}, 1)
+	wantSound(t, db)
+	facets, err := tree.Facets("metrics.loss", "/", nil, nil)
+	if got := fmt.Sprint(facets, err); got != "[{0.9 2} {0.1 1} {0.2 1} {0.5 1}] <nil>" {
+		t.Error(got)
+	}
 }
 
 func TestAnEraseLeavesNoValueInAnIndex(t *testing.T) {
 	t.Parallel()
-	for _, statements := range []string{`DROP TABLE saved`, restoreElementIndex} {
+	for _, isAbandoned := range []bool{false, true} {
 		file := labelledFile(t, 2000, "secret", "")
 		db, tree := openAt(t, file, nil)
 		putAll(t, tree, "/other", "a public, labels [open]")
-		ok(t, db.Close())
-		runSQL(t, file, saveElementIndex)
-		db, tree = openAt(t, file, nil)
+		if isAbandoned {
+			abandonIndexes(t, db)
+		}
 		putAll(t, tree, "/files/00001", "a secret-too, labels [secret-too]")
-		ok(t, db.Close())
-		runSQL(t, file, statements)
-		db, tree = openAt(t, file, nil)
 		ok(t, errorOf(db.Erase(t.Context(), "/files", nil)))
 		wantFound(t, tree, stardust.Filter{"a": stardust.Filter{"$gt": ""}}, nil, "/other")
 		ok(t, db.Close())
 		stored, err := os.ReadFile(file)
 		ok(t, err)
-		if bytes.Contains(stored, []byte("secret")) || !bytes.Contains(stored, []byte("dpublic")) || !bytes.Contains(stored, []byte("labelsdopen")) {
-			t.Error("the file has an erased value, or lacks an index's entry for another")
+		if bytes.Contains(stored, []byte("secret")) || !bytes.Contains(stored, []byte("dpublic")) || !bytes.Contains(stored, []byte("labels\x01dopen")) {
+			t.Error("the file has an erased value, or lacks the term of another")
 		}
 	}
 }
 
-func TestDamageToTheElementIndexLosesNothing(t *testing.T) {
+func TestDamageToTheIndexLosesNothing(t *testing.T) {
 	t.Parallel()
-	for name, statements := range map[string]string{"a wrong row": `INSERT INTO element VALUES(0, CAST(char(6) || 'labelsdsecret7' AS BLOB), 3)`, "a page": ""} {
+	for name, statements := range map[string]string{"a wrong row": `INSERT INTO term VALUES(CAST(char(6) || 'labels' || char(1) || 'dwrong' AS BLOB), 3, x'')`, "a page": ""} {
 		file := labelledFile(t, 500, "", statements)
 		if statements == "" {
 			stored, err := os.ReadFile(file)
-			ok(t, err, os.WriteFile(file, bytes.ReplaceAll(stored, []byte("labelsdsecret7"), []byte("labelsdsecret8")), 0o600))
+			stored = bytes.ReplaceAll(stored, []byte("labels\x01dsecret7"), []byte("labels\x01dsecret8"))
+			ok(t, err, os.WriteFile(file, bytes.ReplaceAll(stored, []byte("\x01ncR1"), []byte("\x01ncR2")), 0o600))
 		}
 		db, tree := openAt(t, file, &stardust.Options{Logger: slog.New(slog.DiscardHandler)})
+		wantFound(t, tree, stardust.Filter{"labels": "wrong"}, nil, "")
+		wantCount(t, tree, stardust.Filter{"labels": "secret7"}, 1)
+		wantFound(t, tree, stardust.Filter{"n": stardust.Filter{"$gte": 10}}, &stardust.FindOptions{OrderBy: "n", Limit: 2}, "/files/00010 /files/00011")
 		putAll(t, tree, "/new", "labels [secret7]")
 		wantFound(t, tree, stardust.Filter{"labels": "secret7"}, nil, "/files/00007 /new")
 		wantCount(t, tree, stardust.Filter{"labels": "secret7"}, 2)
@@ -198,18 +156,23 @@ func TestDamageToTheElementIndexLosesNothing(t *testing.T) {
 		}
 		ok(t, db.Close(), errorOf(stardust.Repair(t.Context(), file, nil)))
 		db, tree = openAt(t, file, nil)
-		write(t, tree, "/next", "")
-		wantIndexes(t, db, "both")
+		wantIndexes(t, db, true)
 		wantCount(t, tree, stardust.Filter{"labels": stardust.Filter{"$in": []string{"all", "secret7"}}}, 501)
 		wantSound(t, db)
 	}
 }
 
-// largeOlderFile returns a file without indexes or free pages, whose attribute index SQLite cannot sort in memory.
+// largeOlderFile returns a file without indexes or free pages, whose index of terms takes more than a megabyte.
 func largeOlderFile(t *testing.T) string {
-	file := labelledFile(t, 3000, strings.Repeat("x", 240), dropAttributeIndex+dropElementIndex)
-	db, _ := openAt(t, file, nil)
-	ok(t, errorOf(db.Compact(t.Context(), nil)), db.Backup(t.Context(), file+"2", nil), db.Close())
+	file := newPath(t)
+	db, tree := openAt(t, file, nil)
+	putAll(t, tree, manyFiles(8000, func(i int) string {
+		return fmt.Sprintf(`labels [all], a "%d%s", b "%[1]d%[2]s"`, i, strings.Repeat("x", 120))
+	})...)
+	ok(t, db.Close())
+	runSQL(t, file, dropIndexes+`VACUUM;`)
+	db, _ = openAt(t, file, &stardust.Options{ReadOnly: true})
+	ok(t, db.Backup(t.Context(), file+"2", nil), db.Close())
 	return file + "2"
 }
 
@@ -224,7 +187,7 @@ func writeInTwoSessions(t *testing.T, file string, options stardust.Options, cau
 		for i := range 10 {
 			putAll(t, tree, fmt.Sprint("/new", session, i), "labels [new]")
 		}
-		wantIndexes(t, db, "none")
+		wantIndexes(t, db, false)
 		wantCount(t, tree, stardust.Filter{"labels": "new"}, int64(10+10*session))
 		ok(t, tree.Delete(fmt.Sprintf("/files/%05d", session), nil), db.Close())
 	}
@@ -253,18 +216,17 @@ func TestAnIndexThatExceedsAQuotaGivesItsSpaceBack(t *testing.T) {
 	if refusals.Load() != 1 || after.Size() > before.Size()+512<<10 {
 		t.Errorf("after %d attempts the file has grown from %d to %d bytes", refusals.Load(), before.Size(), after.Size())
 	}
-	db, tree := openAt(t, file, nil)
+	db, _ := openAt(t, file, nil)
 	ok(t, errorOf(db.Compact(t.Context(), nil)))
-	write(t, tree, "/next", "")
-	wantIndexes(t, db, "both")
+	wantIndexes(t, db, true)
 }
 
 // checkThatTheTablesCanBeSorted builds the indexes and rewrites the tables, with the given temporary directory.
 func checkThatTheTablesCanBeSorted(t *testing.T, temporaryDir string) {
-	db, tree := openAt(t, largeOlderFile(t), nil)
+	file := largeOlderFile(t)
 	t.Setenv("SQLITE_TMPDIR", temporaryDir)
-	write(t, tree, "/new", "")
-	wantIndexes(t, db, "both")
+	db, _ := openAt(t, file, nil)
+	wantIndexes(t, db, true)
 	ok(t, errorOf(db.Erase(t.Context(), "/files/00001", nil)))
 	wantSound(t, db)
 }

@@ -23,21 +23,25 @@ import (
 	"github.com/stardustdb/stardust/objectstore/memory"
 )
 
-// modelScalars has equal numbers in several spellings, neighbors that a float cannot tell apart, and the texts that
-// the index does not key: long ones, and those with an escape.
+// modelScalars has equal numbers in several spellings, neighbors that a float cannot tell apart, texts with an escape,
+// and long texts that share a term.
 var modelScalars = []string{
 	"0", "-0", "0.0", "1", "1.0", "10e-1", "2", "10", "1E1", "-1", "-1.5", "-10", "-0.001", "-1e-3", "0.25", "2.5e-1", "1e60", "-1e60", "1e-60",
 	"9007199254740992", "9007199254740993", "123456789012345678901234567890123456789012345", "true", "false", "null",
 	`""`, `"1"`, `"a"`, `"a b"`, `"a\"b"`, `"a\u0000"`, `"ab"`, `"b"`, `"é"`, `"true"`, `"a` + strings.Repeat("z", 300) + `"`,
 	`"a` + strings.Repeat("z", 30) + `"`, `"2019-11-05"`, `"2020-01-01T00:00:00.000Z"`, `"2020-01-02T23:59:59.999Z"`,
 	`"CAFE\u0301 Ab"`, `"ΟΔΟΣ 5%_"`, `"` + strings.Repeat("y", 300) + `É"`,
+	`"a` + strings.Repeat("z", 125) + `"`, `"a` + strings.Repeat("z", 126) + `"`, `"a` + strings.Repeat("z", 200) + `b"`,
 }
 
 // modelParts has the operands of $icontains.
 var modelParts = []string{`""`, `"A"`, `"aB"`, `" b"`, `"\""`, `"\u0000"`, `"é"`, `"E\u0301"`, `"e"`, `"fé a"`, `"δος"`, `"%"`, `"a_"`, `"1"`, `"RU"`, `"zZ"`}
 
-// The attributes of the model. Of the last two the attribute index has nothing, and one has a dot that means nothing.
-var modelNames = []string{"a", "b", "rare", "x.y", "stardust/tags", "object-store/note"}
+// The attributes of the model. The index has nothing of the last one. Some nodes have a.m0 both as an attribute and as a member.
+var modelNames = []string{"a", "b", "rare", "x.y", "a.m0", "stardust/tags", "object-store/note"}
+
+// queriedNames also has members that are no attribute's name.
+var queriedNames = append([]string{"b.m0", "b.m1", "stardust/tags.m0", "object-store/note.m0"}, modelNames...)
 
 // findModel makes random edits and queries.
 type findModel struct {
@@ -84,7 +88,7 @@ func (m *findModel) value(depth int) string {
 func (m *findModel) attributes() *stardust.Document {
 	var members []string
 	for _, name := range modelNames {
-		if m.IntN(3) > 0 && (name != "rare" || m.IntN(10) == 0) {
+		if m.IntN(3) > 0 && (name != "rare" && name != "a.m0" || m.IntN(10) == 0) {
 			members = append(members, fmt.Sprintf("%q:%s", name, m.value(2)))
 		}
 	}
@@ -131,10 +135,10 @@ func (m *findModel) condition(depth int) string {
 
 // filter returns JSON.
 func (m *findModel) filter(depth int) string {
-	names := m.Perm(len(modelNames))
+	names := m.Perm(len(queriedNames))
 	var clauses []string
 	for i := range pick(m, 0, 1, 1, 1, 1, 2, 2) {
-		clause := fmt.Sprintf("%q:%s", modelNames[names[i]], m.condition(1))
+		clause := fmt.Sprintf("%q:%s", queriedNames[names[i]], m.condition(1))
 		if i == 0 && depth > 0 && m.IntN(4) == 0 {
 			clause = fmt.Sprintf("%q:[%s,%s]", pick(m, "$or", "$or", "$and"), m.filter(depth-1), m.filter(depth-1))
 		}
@@ -193,7 +197,7 @@ func (m *findModel) commit(tree stardust.Tree, count int) {
 
 func (m *findModel) options(nodes []scanned) (o stardust.FindOptions) {
 	if m.IntN(2) == 0 {
-		o.OrderBy = pick(m, "", "-") + pick(m, pick(m, modelNames...), pick(m, "$name", "$size", "$modified"))
+		o.OrderBy = pick(m, "", "-") + pick(m, pick(m, queriedNames...), pick(m, "$name", "$size", "$modified"))
 	}
 	switch m.IntN(16) {
 	case 0:
@@ -233,7 +237,7 @@ func (m *findModel) query(nodes []scanned) modelQuery {
 		q.options.Where, q.options.FrontEnd.Zone = typed[:1], time.UTC
 		q.meant = decodeJSON[map[string]any](m.t, `{"$and":[`+text+","+typed[1]+"]}")
 	}
-	q.facet = pick(m, modelNames...)
+	q.facet = pick(m, queriedNames...)
 	return q
 }
 
@@ -366,7 +370,7 @@ func (m *findModel) eraseSomething(db *stardust.DB) {
 }
 
 // modelSteps is the number of steps that upset knows.
-const modelSteps = 11
+const modelSteps = 9
 
 // upset does something to a database that no query may notice, and returns the database to go on with.
 func (m *findModel) upset(step int, db *stardust.DB, file string) *stardust.DB {
@@ -392,26 +396,21 @@ func (m *findModel) upset(step int, db *stardust.DB, file string) *stardust.DB {
 		m.diverge(db, file)
 		db = m.open(file)
 	case 4:
-		reopenAfter(dropAttributeIndex)
-	case 5:
-		reopenAfter(pick(m, dropElementIndex, emptyElementIndex))
-	case 6:
-		reopenAfter(dropAttributeIndex + dropElementIndex)
-	case 7, 8:
-		reopenAfter(saveElementIndex)
-		for range 3 {
-			m.commit(db.Tree(), pick(m, 2, 3, 30))
-		}
-		reopenAfter(restoreElementIndex)
-		if step == 8 {
-			forgetOrErase(m.IntN(2) == 0)
-		}
-	case 9:
+		reopenAfter(dropIndexes)
+	case 5, 6: // without the indexes, until a compaction builds them
+		abandonIndexes(t, db)
+		reopenAfter("")
+		m.commit(db.Tree(), pick(m, 2, 3, 30))
+		wantIndexes(t, db, false)
+		m.compareEverywhere("without indexes", db)
+		forgetOrErase(step == 6)
+		ok(t, errorOf(db.Compact(t.Context(), nil)))
+	case 7:
 		ok(t, db.Close())
-		runSQL(t, file, pick(m, "", dropElementIndex, dropAttributeIndex+dropElementIndex))
+		runSQL(t, file, pick(m, "", dropIndexes))
 		m.editInAChildThatDies(file)
 		db = m.open(file)
-	case 10:
+	case 8:
 		store, replicaFile := memory.New(nil), fmt.Sprint(file, m.Uint32())
 		ok(t, errorOf(bucketdb.Push(t.Context(), db, store, nil)), errorOf(bucketdb.Clone(t.Context(), store, replicaFile, nil)))
 		replica := m.open(replicaFile)
@@ -419,7 +418,7 @@ func (m *findModel) upset(step int, db *stardust.DB, file string) *stardust.DB {
 			m.commit(db.Tree(), 20)
 			forgetOrErase(erases)
 			ok(t, errorOf(bucketdb.Push(t.Context(), db, store, nil)), errorOf(bucketdb.Pull(t.Context(), replica, store, nil)))
-			wantIndexes(t, replica, "both")
+			wantIndexes(t, replica, true)
 			wantSound(t, replica)
 		}
 		m.compare("in a replica that has pulled an erase", replica.Tree(), 6)
@@ -436,7 +435,7 @@ func TestQueriesFindWhatAScanFinds(t *testing.T) {
 		total := 0
 		for _, step := range m.Perm(modelSteps) {
 			m.commit(db.Tree(), pick(m, 4, 40))
-			wantIndexes(t, db, "both")
+			wantIndexes(t, db, true)
 			db = m.upset(step, db, file)
 			total += m.compareEverywhere(fmt.Sprint("after step ", step), db)
 			wantSound(t, db)
@@ -449,12 +448,12 @@ func TestQueriesFindWhatAScanFinds(t *testing.T) {
 
 func TestPlantedQueryBugsAreCaught(t *testing.T) {
 	need.Long(t)
-	const index, edits = "../../internal/storage/catalog/attribute_index.go", "../../internal/db/query/tree.go"
+	const order, values = "../../internal/db/query/attribute_order.go", "../../internal/db/query/indexed_values.go"
 	for name, bug := range map[string]plant.Bug{
-		"a cursor skips ties":      {File: index, Right: "from != nil && keys.Contains(from.Key)", Wrong: "false"},
-		"the past lacks old rows":  {File: index, Right: "endSQL + ` > ?2`", Wrong: "endSQL + ` > ?2 + 1000`"},
-		"long values are unlisted": {File: index, Right: "selectRow+longRows+heldThen", Wrong: "selectRow+longRows+heldThen+` AND 0`"},
-		"an edit keeps its entry":  {File: edits, Right: "t.isEdited(v.Entity) || fn(v)", Wrong: "fn(v)"},
+		"a cursor skips ties":      {File: order, Right: "terms.Contains(term)", Wrong: "false"},
+		"the past lacks old rows":  {File: values, Right: "ChangedEntities(s.revision,", Wrong: "ChangedEntities(s.revision+1000,"},
+		"a cut key decides":        {File: "../../internal/db/query/value_list.go", Right: "valuekey.IsCut(key), ", Wrong: ""},
+		"an edit keeps its entry":  {File: values, Right: "x.unlisted.has(entity) || t.isEdited(entity)", Wrong: "x.unlisted.has(entity)"},
 		"a later edit is unlisted": {File: "../../internal/db/commit/overlay.go", Right: "o.values.add(e)", Wrong: ""},
 	} {
 		t.Run(name, func(t *testing.T) { bug.Check(t, "TestQueriesFindWhatAScanFinds") })

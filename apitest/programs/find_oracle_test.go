@@ -120,13 +120,39 @@ func sameValue(a, b any) bool {
 // missing stands for the value of a member that does not exist.
 type missing struct{}
 
-func membersHold(filter map[string]any, value any) bool {
+// memberNamed returns what a name of at most one dot stands for in an object.
+func memberNamed(value any, name string) any {
 	object, _ := value.(map[string]any)
-	for name, wanted := range filter {
-		member, exists := object[name]
-		if !exists {
-			member = missing{}
+	if member, exists := object[name]; exists {
+		return member
+	}
+	outer, inner, hasDot := strings.Cut(name, ".")
+	items, isArray := object[outer].([]any)
+	switch {
+	case !hasDot:
+		return missing{}
+	case !isArray:
+		return memberNamed(object[outer], inner)
+	}
+	all, exists := []any{}, false
+	for _, item := range items {
+		switch member := memberNamed(item, inner).(type) {
+		case missing:
+		case []any:
+			all, exists = append(all, member...), true
+		default:
+			all, exists = append(all, member), true
 		}
+	}
+	if !exists {
+		return missing{}
+	}
+	return all
+}
+
+func membersHold(filter map[string]any, value any) bool {
+	for name, wanted := range filter {
+		member := memberNamed(value, name)
 		branches, _ := wanted.([]any)
 		someBranchIs := func(result bool) bool {
 			return slices.ContainsFunc(branches, func(branch any) bool { return membersHold(branch.(map[string]any), value) == result })
@@ -256,16 +282,17 @@ func (n *scanned) sortValue(orderBy string) any {
 	case orderBy == "$modified":
 		return json.Number(fmt.Sprint(n.modified.UnixNano()))
 	}
-	return n.attributes[orderBy]
+	return memberNamed(n.attributes, orderBy)
 }
 
 // expectedFacets counts the values of an attribute. The oldest node decides how a number is spelled.
 func expectedFacets(matches []scanned, name string) (facets []stardust.Facet) {
 	places := make(map[any]int)
 	for _, n := range slices.SortedFunc(slices.Values(matches), func(a, b scanned) int { return cmp.Compare(creation(a.record), creation(b.record)) }) {
-		elements, _ := n.attributes[name].([]any)
+		whole := memberNamed(n.attributes, name)
+		elements, _ := whole.([]any)
 		counted := make(map[int]bool)
-		for _, value := range append([]any{n.attributes[name]}, elements...) {
+		for _, value := range append([]any{whole}, elements...) {
 			if sortRank(value) == unsortable {
 				continue
 			}

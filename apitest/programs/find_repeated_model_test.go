@@ -209,7 +209,7 @@ func (m *repeatModel) changesOfAFile(replica *stardust.DB) map[string]func() {
 		},
 		"a kill, while an index is built": func() {
 			whileClosed(func() {
-				runSQL(t, m.file, dropElementIndex)
+				runSQL(t, m.file, dropIndexes)
 				m.editInAChildThatDies(m.file)
 			})
 		},

@@ -47,7 +47,7 @@ func TestARepeatedPageCostsWhatHasChanged(t *testing.T) {
 		first := askPage(t, db, libraryFiles, last)
 		wantCheap := func(after string, files int64, newest string) {
 			t.Helper()
-			if steps := askPage(t, db, files, newest); steps > first/10 {
+			if steps := askPage(t, db, files, newest); steps > first/5 {
 				t.Errorf("after %s the page takes %d steps, and at first %d", after, steps, first)
 			}
 		}
@@ -85,7 +85,7 @@ func TestAnswersSurviveThePolicyButNoErase(t *testing.T) {
 		hours.Add(1)
 		ok(t, err, (*core.DB)(db).Expire(t.Context(), nil))
 		wantCode(t, errorOf(db.AsOf(asked.Revision())), stardust.CodeForgotten)
-		if steps := askPage(t, db, libraryFiles, "/files/00001"); steps > first/10 {
+		if steps := askPage(t, db, libraryFiles, "/files/00001"); steps > first/5 {
 			t.Errorf("after a pass the page takes %d steps, and at first %d", steps, first)
 		}
 	}

@@ -64,7 +64,7 @@ func TestTypedConditionsFindWhatAPersonMeans(t *testing.T) {
 	for typed, want := range map[string]string{
 		`year=2020`: "/number /text", `year="2020"`: "/text", `year = 2020.0`: "/number /text", `paid=true`: "/number /text",
 		`year>=2020`: "/later /number /text", `year>2020;year<2022`: "/later", `year<="2020"`: "/text", `labels=a;labels=b`: "/number",
-		`title=a=b c`: "/later", `{scan {dpi {$gt 100}}}`: "/later", `scan.dpi=300`: "",
+		`title=a=b c`: "/later", `{scan {dpi {$gt 100}}}`: "/later", `scan.dpi=300`: "/later",
 	} {
 		wantFound(t, tree, nil, &stardust.FindOptions{Where: strings.Split(typed, ";")}, want)
 	}

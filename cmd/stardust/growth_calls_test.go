@@ -25,21 +25,21 @@ const logLength = "forgotten revisions versions runs dated mounted tags branches
 
 // smallCalls are made in order, so the later ones see what the earlier ones have written.
 var smallCalls = []smallCall{
-	{line: "cat DB /work/box/f"},
+	{line: "cat DB /work/box/f", growsWith: "dated"}, // it looks for an unfinished run among those of all destinations
 	{line: "cat DB /work/box/f --at OLD"},
 	{line: "cat DB /work/box/f --at old"},
 	{line: "cat DB /work/box/f --at TIME", growsWith: logLength}, // clocks may go backward
 	{line: "get DB /work/box/gone LOCAL --deleted"},
 	{line: "export DB /work/docs LOCAL"},
 	{line: "tar DB /work/docs"},
-	{line: "ls DB /work/docs -l"},
+	{line: "ls DB /work/docs -l", growsWith: "dated"},
 	{line: "ls DB /work/box --at OLD", growsWith: "wide removed versions"}, // no index has the names of one revision
 	{line: "stat DB /work/box/f"},
-	{line: "tree DB /work/docs"},
+	{line: "tree DB /work/docs", growsWith: "dated"},
 	{line: "du DB /work/docs"},
 	{line: "find DB --where owner=ada"},
 	{line: "find DB --path /work/docs/*"},
-	{line: "find DB /work/docs --size +1"},
+	{line: "find DB /work/docs --size +1", growsWith: "dated"},
 	{line: "log DB -n 2"},
 	{line: "log DB /work/box/f -n 2"},
 	{line: "log DB /work/box/f --from NEW --entity"},

@@ -29,7 +29,7 @@ func withQueue(t *testing.T, test func(*testing.T, *testQueue)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		c, err := catalog.Open("file:"+filepath.Join(t.TempDir(), "c.db"),
-			catalog.Options{Pragmas: []string{"PRAGMA journal_mode=wal", "PRAGMA synchronous=off", "PRAGMA mmap_size=0"}})
+			catalog.Options{Terms: tree.Terms, Pragmas: []string{"PRAGMA journal_mode=wal", "PRAGMA synchronous=off", "PRAGMA mmap_size=0"}})
 		if err != nil {
 			t.Fatal(err)
 		}

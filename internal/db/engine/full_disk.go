@@ -39,8 +39,7 @@ func (e *Engine) retryWithDiskReserve(write func() error) error {
 	if !isDiskFull(err) {
 		return err
 	}
-	dropped, _ := e.Catalog.DropElementIndex(context.Background()) // the write's error says more
-	if !dropped {
+	if !e.dropIndexes() {
 		return err
 	}
 	_ = e.emptyWAL() // as above

@@ -51,7 +51,7 @@ func (s *Search) check(c *candidate) (_ *Match, size int, _ error) {
 	if !q.options.FrontEnd.OmitModified || q.order.field == fieldModified {
 		m.Modified, err = s.modifiedOf(c.node, d)
 	}
-	value, _ := d.attributes.Member(q.order.attribute)
+	value, _ := memberOf(d.attributes, q.order.attribute)
 	if err != nil || q.order.key(c.node, m.Modified, value) != c.key { // the node stands elsewhere in the order
 		return nil, 0, err
 	}

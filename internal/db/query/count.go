@@ -109,7 +109,8 @@ func (s *Search) narrowForCount() error {
 	if err == nil {
 		err = v.narrow(s, min(scan, shortListCost), costOfSeek)
 	}
-	if err == nil && v.included == nil && !s.findOutside() {
+	hasFew := v.included != nil && v.included.size() <= maxOutside
+	if err == nil && !hasFew && !s.findOutside() {
 		s.offerSubtree()
 	}
 	if err != nil || s.isDecidedByLists() {
@@ -132,7 +133,7 @@ func (s *Search) narrowForCount() error {
 	return v.narrow(s, clauseBudget, costOfSeek)
 }
 
-// readSoleList reads a list of values without counting its rows first, if there is no other list to choose.
+// readSoleList reads an exact list of values at once, if there is no other list to choose.
 func (s *Search) readSoleList(budget int64) error {
 	v := s.sieve
 	if v.included != nil || len(v.unread) != 1 || v.unread[0].clause == nil {
@@ -143,7 +144,7 @@ func (s *Search) readSoleList(budget int64) error {
 		return nil
 	}
 	values.isExact = true
-	cost, err := values.costAtWorst(s, budget)
+	cost, err := values.cost(s, budget)
 	if err != nil || cost > budget { // pricing the list meets the same error
 		return nil
 	}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/stardustdb/stardust/internal/base/dust"
 	"github.com/stardustdb/stardust/internal/db/tree"
-	"github.com/stardustdb/stardust/internal/storage/catalog"
 	"github.com/stardustdb/stardust/internal/storage/valuekey"
 )
 
@@ -78,7 +77,7 @@ func (s *Search) countValues(ctx context.Context, attribute string, keys valueke
 	pass := s.recallFacets(kind, attribute)
 	if pass == nil {
 		s.sieve.offer(countedList{})
-		s.sieve.offer(&valueList{name: attribute, keys: valuekey.Set{valuekey.All()}, accepts: func(dust.Value) bool { return true }})
+		s.sieve.offer(&valueList{name: attribute, keys: valuekey.Set{valuekey.All()}, accepts: func(dust.Value) bool { return true }, goesByKey: true})
 		pass = newFacetPass(attribute, keys, s.tree.answers != nil)
 		err := s.narrowForCount()
 		if err == nil {
@@ -212,8 +211,10 @@ func newFacetPass(attribute string, keys valuekey.Range, isAnswer bool) *facetPa
 }
 
 func (p *facetPass) run(ctx context.Context, s *Search) error {
-	if s.sieve.included == nil && s.isDecidedByLists() && p.isReadingAllCheaper(s, unknownCount) {
-		return cmp.Or(p.countAmong(s.tree, s.passesLists), ctx.Err())
+	if s.sieve.included == nil && s.isDecidedByLists() {
+		if values := p.allValuesIfCheaper(s, unknownCount); values != nil {
+			return cmp.Or(p.countAmong(values, s.passesLists), ctx.Err())
+		}
 	}
 	var matches entitySet
 	var failed error
@@ -233,8 +234,8 @@ func (p *facetPass) run(ctx context.Context, s *Search) error {
 func (p *facetPass) drain(s *Search, matches *entitySet) error {
 	defer func() { matches.entities = matches.entities[:0] }()
 	matches.seal()
-	if p.isReadingAllCheaper(s, matches.size()) {
-		return p.countAmong(s.tree, matches.has)
+	if values := p.allValuesIfCheaper(s, matches.size()); values != nil {
+		return p.countAmong(values, matches.membership())
 	}
 	return p.countEach(s.tree, matches.entities)
 }
@@ -242,58 +243,89 @@ func (p *facetPass) drain(s *Search, matches *entitySet) error {
 // unknownCount stands for a number of matches that may be that of all nodes.
 const unknownCount = math.MaxInt64
 
-// isReadingAllCheaper reports whether reading all values of the attribute is cheaper than finding those of so many
-// matches. It reports false after an error, since a damaged index is not needed.
-func (p *facetPass) isReadingAllCheaper(s *Search, matches int64) bool {
-	all := valueList{name: p.attribute, keys: p.listedKeys()}
+// allValuesIfCheaper returns the attribute's values if reading them all is cheaper than finding those of so many
+// matches. It returns nil after an error, since a damaged index is not needed.
+func (p *facetPass) allValuesIfCheaper(s *Search, matches int64) *indexedValues {
 	nodes, err := s.tree.estimateNodes()
-	most := min(matches, nodes) * costOfSeek
-	var cost int64
-	switch {
-	case err != nil:
-	case matches > nodes/2:
-		cost, err = all.costAtWorst(s, most)
-	default:
-		most /= 2 // a row takes twice as long with its key
-		cost, err = all.cost(s, most)
+	if err != nil || hasDot(p.attribute) { // see valueList
+		return nil
 	}
-	return err == nil && cost <= most
+	most := min(matches, nodes) * costOfSeek
+	values, unlisted, err := s.valuesOf(p.attribute, p.countedKeys(), most)
+	listed, errListed := values.costOfTerms(p.terms(), 0, most-unlisted)
+	if err != nil || errListed != nil || unlisted+listed > most {
+		return nil
+	}
+	return values
 }
 
-// listedKeys returns the keys of the values that have something to count.
-func (p *facetPass) listedKeys() valuekey.Set { return valuekey.Set{p.keys, valuekey.Arrays()} }
+// countedKeys returns the keys of the values that have something to count.
+func (p *facetPass) countedKeys() valuekey.Set { return valuekey.Set{p.keys, valuekey.Arrays()} }
+
+func (p *facetPass) terms() valuekey.Set {
+	place := valuekey.PlaceOf(p.attribute)
+	return valuekey.Union(place.TermsOf(p.keys), place.Elements().TermsOf(p.keys))
+}
 
 // countAmong reads all values of the attribute, and counts those of the matches.
-func (p *facetPass) countAmong(t *Tree, isMatch func(entity int64) bool) error {
-	err := t.keyedValues(p.attribute, p.keys, nil, false, func(v catalog.KeyedValue) bool {
-		if isMatch(v.Entity) {
-			p.countKey(v.Entity, v.Key)
-		}
-		return v.Key < p.keys.To
-	})
-	if err != nil {
-		return err
-	}
-	return t.unkeyedValues(p.attribute, p.listedKeys(), isMatch, p.countValue)
-}
-
-func (p *facetPass) countEach(t *Tree, entities []int64) error {
-	for _, entity := range entities {
-		value, _, err := t.value(entity, p.attribute)
+func (p *facetPass) countAmong(values *indexedValues, isMatch func(entity int64) bool) error {
+	place := valuekey.PlaceOf(p.attribute)
+	var withCutKeys entitySet
+	for _, terms := range p.terms() {
+		err := values.listedIn(terms, false, func(term string, entities []int64) bool {
+			key, _, _ := place.KeyIn(term)
+			entities = slices.DeleteFunc(entities, func(entity int64) bool { return !isMatch(entity) })
+			if valuekey.IsCut(key) {
+				withCutKeys.entities = append(withCutKeys.entities, entities...)
+			} else {
+				p.countRun(key, entities)
+			}
+			return key < p.keys.To
+		})
 		if err != nil {
 			return err
 		}
-		p.countValue(entity, value)
 	}
-	return nil
+	withCutKeys.seal()
+	err := values.search.tree.eachValue(p.attribute, withCutKeys.entities, func(entity int64, value dust.Value) {
+		for _, item := range itemsToCount(value) {
+			if key := tree.ValueKey(item); valuekey.IsCut(key) {
+				p.countKey(entity, key)
+			}
+		}
+	})
+	return cmp.Or(err, values.eachUnlisted(p.countedKeys(), isMatch, p.countValue))
+}
+
+// countRun is countKey for each of some distinct entities, which ascend.
+func (p *facetPass) countRun(key string, entities []int64) {
+	if len(entities) == 0 {
+		return
+	}
+	p.countKey(entities[0], key)
+	c := p.counts[key]
+	if c == nil { // the key is left to another pass
+		return
+	}
+	c.count += int64(len(entities) - 1)
+	for i := 1; i < len(entities) && !p.sources.isFull; i++ {
+		p.sources.add(entities[i], c.number)
+	}
+}
+
+func (p *facetPass) countEach(t *Tree, entities []int64) error {
+	return t.eachValue(p.attribute, entities, p.countValue)
+}
+
+func itemsToCount(value dust.Value) []dust.Value {
+	if value.Kind() == dust.Array {
+		return value.Items()
+	}
+	return []dust.Value{value}
 }
 
 func (p *facetPass) countValue(entity int64, value dust.Value) {
-	items := value.Items()
-	if value.Kind() != dust.Array {
-		items = []dust.Value{value}
-	}
-	for _, item := range items {
+	for _, item := range itemsToCount(value) {
 		text, isText := item.Text()
 		if isText { // this key needs no allocation
 			p.countKey(entity, valuekey.OfText(text))

@@ -13,7 +13,7 @@ import (
 const minSortedElements = 16
 
 // longArray has the elements of one long array. Many tests on it, as $all and $or make them, must not each read every
-// element. So the elements are then sorted by their terms, as in the element index, and a test reads only those that have
+// element. So the elements are then sorted by their terms, as in the index, and a test reads only those that have
 // its terms.
 type longArray struct {
 	elements    []dust.Value
@@ -44,7 +44,7 @@ type subject struct {
 
 // meets reports whether the object's member meets a condition.
 func (s *subject) meets(c *condition) bool {
-	value, exists := s.object.Member(c.name)
+	value, exists := memberOf(s.object, c.name)
 	long := s.arrays[c.name]
 	if long == nil {
 		long = asLongArray(value)

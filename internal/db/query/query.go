@@ -214,6 +214,9 @@ func checkAttributeName(name string) error {
 	if name == catalog.AttributeName || name == catalog.AttributeDigest || name == catalog.AttributeParent {
 		return invalid("%s is part of a node's record; search by the path, or by the options for name and digest", name)
 	}
+	if outermost, _, _ := strings.Cut(name, "."); attributes.Shared(outermost) {
+		return nil
+	}
 	return tree.CheckAttribute(name)
 }
 
@@ -259,7 +262,7 @@ func (q *Query) decide(f *filter, attributes dust.Value) (bool, error) {
 		return false, nil
 	}
 	for _, d := range q.doubts {
-		if d.stored.holds(attributes.Member(d.stored.name)) {
+		if d.stored.holds(memberOf(attributes, d.stored.name)) {
 			return false, d.err
 		}
 	}

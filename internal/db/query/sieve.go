@@ -46,11 +46,36 @@ type entitySet struct {
 
 // add reports whether the set takes more entities.
 func (e *entitySet) add(entity int64) bool {
-	e.isFull = len(e.entities) == maxListed
+	e.isFull = e.isFull || len(e.entities) == maxListed
 	if !e.isFull {
 		e.entities = append(e.entities, entity)
 	}
 	return !e.isFull
+}
+
+func (e *entitySet) addAll(entities []int64) {
+	e.isFull = e.isFull || len(e.entities)+len(entities) > maxListed
+	if !e.isFull {
+		e.entities = append(e.entities, entities...)
+	}
+}
+
+// membership returns [entitySet.has] for a set that will not change. It is faster for one with many entities.
+func (e *entitySet) membership() func(entity int64) bool {
+	if len(e.entities) == 0 {
+		return e.has
+	}
+	first, last := e.entities[0], e.entities[len(e.entities)-1]
+	if (last-first)/64 > e.size() {
+		return e.has
+	}
+	bits := make([]uint64, (last-first)/64+1)
+	for _, entity := range e.entities {
+		bits[(entity-first)>>6] |= 1 << ((entity - first) & 63)
+	}
+	return func(entity int64) bool {
+		return first <= entity && entity <= last && bits[(entity-first)>>6]&(1<<((entity-first)&63)) != 0
+	}
 }
 
 func (e *entitySet) seal() {
@@ -179,7 +204,9 @@ func (v *sieve) read(s *Search, i int) error {
 	case err != nil:
 		return err
 	case !o.excludes:
-		listed.entities = slices.DeleteFunc(listed.entities, v.rejects)
+		if v.included != nil || v.excluded.size() > 0 {
+			listed.entities = slices.DeleteFunc(listed.entities, v.rejects)
+		}
 		v.included, v.excluded = listed, entitySet{}
 	case v.included != nil:
 		v.included.entities = slices.DeleteFunc(v.included.entities, listed.has)

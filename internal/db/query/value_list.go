@@ -2,7 +2,6 @@ package query
 
 import (
 	"cmp"
-	"errors"
 	"slices"
 
 	"github.com/stardustdb/stardust/internal/base/dust"
@@ -11,8 +10,11 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/valuekey"
 )
 
-// valueList lists the nodes that have an attribute with an accepted value. The attribute index gives the keyed values.
-// The unkeyed values are examined one by one, unless the element index is cheaper.
+// valueList lists the nodes in which a name stands for an accepted value.
+//
+// A scalar's term mostly tells whether it is accepted. The term of an element or a member only makes its node a
+// candidate, unless the condition is one plain test. So does every term of a name with a dot, since a node may have both an
+// attribute of that name and a member.
 type valueList struct {
 	name    string
 	accepts func(dust.Value) bool
@@ -21,19 +23,15 @@ type valueList struct {
 	examinesTexts bool
 	// like, if not empty, is a pattern of SQL's LIKE that every accepted text fits. The scalars in keys are then all texts.
 	like string
-	// terms has a term of every accepted value. It is nil if there is no such set.
+	// terms has a term of every accepted array and object. It is nil if there is no such set.
 	terms valuekey.Set
-	// needsElements is true if the list would only repeat another one without the element index.
-	needsElements bool
-	// isExact is true if the list must have no other nodes. It then examines the value of each node that has a term. A
-	// term alone proves nothing, since an array within an array has the terms of its elements too.
+	// goesByKey is true if every value with one of the keys is accepted. goesByElement is true if an array is accepted just
+	// if one of its elements is, and terms then has only such scalars, apart from texts that must be examined.
+	goesByKey, goesByElement bool
+	// isExact is true if the list must have no other nodes. It then examines the value of each candidate.
 	isExact bool
 
-	// The choices of cost:
-	keyed           int64 // about how many keyed values there are
-	unkeyed         int64 // how many unkeyed values there are
-	usesElements    bool
-	elementRevision int64
+	values *indexedValues // as cost has left them
 }
 
 // offersFor returns the lists for a clause of one condition. If nodes without the attribute meet the condition, only
@@ -44,9 +42,12 @@ func offersFor(clause *filter, isExact bool) []offer {
 	l := &valueList{name: c.name, keys: c.keys(needsValue), accepts: func(value dust.Value) bool { return c.holds(value, true) == needsValue }}
 	l.examinesTexts = c.examinesTexts()
 	l.isExact = isExact || !needsValue // a node that is excluded is never examined
+	l.goesByKey = len(c.tests) == 1 && c.tests[0].isOfExistence()
+	isPlain := !slices.ContainsFunc(c.tests, func(t test) bool { return len(t.wholes)+len(t.objects) > 0 })
 	offers := []offer{{l, !needsValue, clause}}
 	if !needsValue {
 		l.terms = c.termsOfFailing(place)
+		l.goesByElement = isPlain && l.terms != nil
 		return offers
 	}
 	for _, t := range c.tests {
@@ -60,7 +61,7 @@ func offersFor(clause *filter, isExact bool) []offer {
 			l = new(*l)
 			offers = append(offers, offer{list: l, clause: clause})
 		}
-		l.terms, l.needsElements = terms, i > 0
+		l.terms, l.goesByElement = terms, isPlain && len(c.tests) == 1
 	}
 	return offers
 }
@@ -91,19 +92,21 @@ func (c *condition) demands(place valuekey.Place) (all []valuekey.Set) {
 
 // termsOfAccepted returns sets of terms. A value at a place that the test accepts has a term in each set.
 func (t *test) termsOfAccepted(place valuekey.Place) []valuekey.Set {
-	if t.acceptsAny || t.acceptsMissing || t.part != nil {
+	if t.acceptsAny || t.acceptsMissing {
 		return nil
 	}
 	var oneOf []valuekey.Range
 	for _, keys := range t.possibleScalars() {
-		oneOf = append(oneOf, place.TermsOf(keys))
+		oneOf = append(oneOf, place.TermsOf(keys), place.Elements().TermsOf(keys))
 	}
 	for _, array := range t.wholes {
 		scalar := slices.IndexFunc(array.Items(), func(item dust.Value) bool { return valuekey.Scalars().Contains(tree.ValueKey(item)) })
 		if scalar < 0 { // as in every object
 			return nil
 		}
-		oneOf = append(oneOf, place.TermsOf(valuekey.Only(tree.ValueKey(array.Items()[scalar]))))
+		// The array may be the value, or one of its elements.
+		elements := place.Elements()
+		oneOf = append(oneOf, elements.TermsOf(valuekey.Only(tree.ValueKey(array.Items()[scalar]))), elements.TermsOf(valuekey.Arrays()))
 	}
 	for _, members := range t.objects {
 		var all []valuekey.Set
@@ -118,218 +121,95 @@ func (t *test) termsOfAccepted(place valuekey.Place) []valuekey.Set {
 	return []valuekey.Set{valuekey.Union(oneOf...)}
 }
 
-// fewUnkeyed is the number of unkeyed values that are examined without a look at the element index.
-const fewUnkeyed = 32
-
-func (l *valueList) cost(s *Search, most int64) (int64, error) {
-	sum, err := l.costOfUnkeyed(s, most)
-	if err != nil || l.needsElements && !l.usesElements {
-		return unavailable, err
-	}
-	sum += costOfStatement + costOfParse*s.tree.countEditedValues(l.name, l.keys, most/costOfParse+1)
-	l.keyed, err = l.costOfKeyed(s, most-sum)
-	return sum + l.keyed, err
+// isOfExistence reports whether the test only asks whether there is a value.
+func (t *test) isOfExistence() bool {
+	return t.acceptsAny || t.acceptsMissing && len(t.scalars)+len(t.wholes)+len(t.objects) == 0 && !t.readsTexts()
 }
 
-// costOfKeyed is the part of cost for the keyed values.
-func (l *valueList) costOfKeyed(s *Search, most int64) (int64, error) {
-	count := func(most int64) (int64, error) {
-		return costOfRanges(l.keys.Intersect(valuekey.Scalars()), most, func(keys valuekey.Range, most int64) (int64, error) {
-			return s.tree.tables.CountKeyedValues(l.name, keys, most)
-		})
-	}
-	if l.like == "" || most <= shortListCost {
-		return count(most)
-	}
-	// Counting the texts takes nearly as long as searching them. So many texts are taken to be one for each node.
-	nodes, err := s.tree.estimateNodes()
-	if err != nil {
-		return 0, err
-	}
-	many := nodes / nodesPerCountedText
-	cost, err := count(min(most, many))
-	if cost > many {
-		cost = max(cost, nodes)
-	}
-	return cost, err
-}
-
-// nodesPerCountedText bounds how many times too high the price of searching an attribute's texts can be.
-const nodesPerCountedText = 16
-
-// costOfRanges returns the cost of reading the rows in some ranges of an index, like [list.cost].
-func costOfRanges(ranges valuekey.Set, most int64, count func(r valuekey.Range, most int64) (int64, error)) (int64, error) {
-	sum := costOfStatement * int64(len(ranges))
-	for i := 0; i < len(ranges) && sum <= most; i++ {
-		rows, err := count(ranges[i], most-sum+1)
-		if err != nil {
-			return 0, err
+// termsToRead returns the terms of the scalars that may be accepted, and those of the arrays and objects.
+func (l *valueList) termsToRead() (scalars, others valuekey.Set) {
+	place := valuekey.PlaceOf(l.name)
+	termsOf := func(keys valuekey.Set) (terms []valuekey.Range) {
+		for _, r := range keys {
+			terms = append(terms, place.TermsOf(r))
 		}
-		sum += rows
+		return terms
 	}
-	return sum, nil
+	scalars = valuekey.Union(termsOf(l.keys.Intersect(valuekey.Scalars()))...)
+	containers := l.keys.Intersect(valuekey.Arrays(), valuekey.Objects())
+	switch own := place.TermsOf(valuekey.All()); {
+	case len(containers) == 0:
+		return scalars, nil
+	case l.terms != nil:
+		return scalars, l.terms.Intersect(valuekey.Range{To: own.From}, valuekey.Range{From: own.To, To: "\xff"})
+	case hasDot(l.name): // the array that such a name may stand for is not stored, so it has no term of its own
+		return scalars, valuekey.Union(append(termsOf(containers), place.Elements().TermsOf(valuekey.All()))...)
+	}
+	return scalars, termsOf(containers)
 }
 
-// costAtWorst is like cost, but counts few rows. It takes a long list to have a value of every node.
-func (l *valueList) costAtWorst(s *Search, most int64) (int64, error) {
-	nodes, err := s.tree.estimateNodes()
-	if err != nil {
-		return 0, err
+func (l *valueList) cost(s *Search, most int64) (sum int64, err error) {
+	l.values, sum, err = s.valuesOf(l.name, l.keys, most)
+	scalars, others := l.termsToRead()
+	add := func(terms valuekey.Set, isDecided bool) {
+		perEntity := int64(0)
+		if l.isExact && (!isDecided || hasDot(l.name)) {
+			perEntity = costOfSeek
+		}
+		if err == nil && sum <= most {
+			var cost int64
+			cost, err = l.values.costOfTerms(terms, perEntity, most-sum)
+			sum += cost
+		}
 	}
-	l.keyed = nodes
-	cost, readsAll, err := l.chooseUnkeyed(s, most)
-	if err != nil || !readsAll {
-		return nodes + cost, err
-	}
-	// Without keys, this counts only what can outnumber the nodes, such as replaced values.
-	others, err := s.tree.tables.CountUnkeyedValues(l.name, nil, most/costOfParse+1)
-	return costOfParse * max(nodes, others), err
+	add(scalars, true)
+	add(others, l.goesByKey || l.goesByElement)
+	return sum, err
 }
 
-// costOfUnkeyed is the part of cost for the unkeyed values.
-func (l *valueList) costOfUnkeyed(s *Search, most int64) (int64, error) {
-	cost, readsAll, err := l.chooseUnkeyed(s, most)
-	if err != nil || !readsAll {
-		return cost, err
-	}
-	l.unkeyed, err = s.tree.tables.CountUnkeyedValues(l.name, l.keys, most/costOfParse+1)
-	return costOfParse * l.unkeyed, err
-}
-
-// chooseUnkeyed chooses how the unkeyed values are found, and returns the cost of that. If there are many and all are
-// read, it reports readsAll instead, and has not counted them.
-func (l *valueList) chooseUnkeyed(s *Search, most int64) (_ int64, readsAll bool, err error) {
-	l.usesElements = false
-	tables := s.tree.tables
-	l.unkeyed, err = tables.CountUnkeyedValues(l.name, l.keys, fewUnkeyed)
-	if err != nil || l.unkeyed < fewUnkeyed {
-		return costOfParse * l.unkeyed, false, err
-	}
-	rest, err := l.costBeyondTerms(s, most)
-	if err == nil && rest <= most && rest >= costOfParse*l.unkeyed {
-		l.unkeyed, err = tables.CountUnkeyedValues(l.name, l.keys, rest/costOfParse+1)
-	}
-	var terms int64
-	if err == nil && rest <= most && rest < costOfParse*l.unkeyed {
-		terms, l.usesElements, err = l.costOfTerms(s, most-rest)
-	}
-	if errors.Is(err, catalog.ErrCorrupt) { // the element index is not needed
-		return 0, true, nil
-	}
-	return rest + terms, !l.usesElements, err
-}
-
-// costOfTerms returns the cost of reading the list's terms, and whether that is cheaper than reading all values.
-func (l *valueList) costOfTerms(s *Search, most int64) (cost int64, isCheaper bool, err error) {
-	if !l.isExact {
-		cost, err = costOfRanges(l.terms, most, s.tree.tables.CountTerms)
-		return cost, err == nil, err
-	}
-	nodes, err := s.tree.estimateNodes()
-	if err != nil {
-		return 0, false, err
-	}
-	allValues := nodes * costOfParse / 2 // most arrays are flat, and so take half the time
-	rows, err := costOfRanges(l.terms, min(most, allValues)/costOfSeek, s.tree.tables.CountTerms)
-	return rows * costOfSeek, err == nil && rows*costOfSeek <= allValues, err
-}
-
-// costBeyondTerms returns the cost of the values that readElements examines.
-func (l *valueList) costBeyondTerms(s *Search, most int64) (int64, error) {
-	if l.terms == nil {
-		return unavailable, nil
-	}
-	tables := s.tree.tables
-	revision, ok, err := tables.ElementIndexRevision(l.name)
-	if err != nil || !ok {
-		return unavailable, err
-	}
-	l.elementRevision = revision
-	changes, errLog := s.costOfLog(min(revision, s.revision), catalog.LatestRevision, most)
-	oversized, errOversized := tables.CountTerms(l.oversized(), most/costOfSeek+1)
-	return changes + costOfSeek*oversized, cmp.Or(errLog, errOversized)
-}
-
-func (l *valueList) oversized() valuekey.Range {
-	return valuekey.Only(valuekey.PlaceOf(l.name).Oversized())
-}
-
-func (l *valueList) read(s *Search, into *entitySet) (isExact bool, err error) {
-	t := s.tree
-	add := func(entity int64) bool { return t.isEdited(entity) || into.add(entity) }
+func (l *valueList) read(s *Search, into *entitySet) (isExact bool, _ error) {
 	examine := func(entity int64, value dust.Value) {
 		if l.accepts(value) {
 			into.add(entity)
 		}
 	}
-	for _, keys := range l.keys.Intersect(valuekey.Scalars()) {
-		err = l.readKeyed(t, keys, add)
-		if err != nil {
-			return false, err
-		}
-	}
-	switch {
-	case l.usesElements:
-		return l.isExact, cmp.Or(l.readElements(s, add), t.editedValues(l.name, l.keys, examine))
-	case l.unkeyed == 0:
-		return true, t.editedValues(l.name, l.keys, examine)
-	}
-	return true, t.unkeyedValues(l.name, l.keys, func(int64) bool { return true }, examine)
-}
-
-// readKeyed calls add with the nodes whose accepted keyed values lie in a range of scalars.
-func (l *valueList) readKeyed(t *Tree, keys valuekey.Range, add func(entity int64) bool) error {
-	examine := func(entity int64, text string) bool {
-		t.work += costOfParse
-		return !l.accepts(dust.NewString(text)) || add(entity)
-	}
-	switch {
-	case l.like != "": // SQLite passes over the other texts several times faster
-		t.work += l.keyed
-		return t.tables.KeyedTexts(l.name, keys, l.like, examine)
-	case !l.examinesTexts, keys.To <= valuekey.Texts().From:
-		return t.tables.EntitiesWithKeys(l.name, keys, add)
-	}
-	return t.tables.KeyedValues(l.name, keys, nil, false, func(v catalog.KeyedValue) bool {
-		text, isText := valuekey.Text(v.Key)
-		if isText {
-			return examine(v.Entity, text)
-		}
-		return add(v.Entity)
-	})
-}
-
-// readElements calls add with the nodes that have one of the terms. It examines the values of which the indexes say
-// nothing: the oversized ones, and those that have changed since the revision of the search or of the element index.
-func (l *valueList) readElements(s *Search, add func(entity int64) bool) error {
-	tables := s.tree.tables
+	isExact = true
+	place := valuekey.PlaceOf(l.name)
 	var failed error
-	examine := func(entity int64) bool {
-		value, exists, err := s.tree.value(entity, l.name)
-		failed = cmp.Or(failed, err)
-		return err == nil && (!exists || !l.accepts(value) || add(entity))
-	}
-	buffer := make([]dust.Value, usualElements)
-	examineArray := func(entity int64, json []byte) bool {
-		s.tree.work += costOfSeek
-		array, isFlat := dust.ParseFlatArray(json, buffer)
-		if !isFlat {
-			return examine(entity)
+	addRun := func(term string, entities []int64) bool {
+		mayBeAccepted, isSure := l.judge(place, term)
+		switch {
+		case !mayBeAccepted:
+		case !isSure && l.isExact:
+			failed = s.tree.eachValue(l.name, entities, examine)
+		default:
+			isExact = isExact && isSure
+			into.addAll(entities)
 		}
-		return !l.accepts(array) || add(entity)
+		return failed == nil && !into.isFull
 	}
-	for _, terms := range l.terms {
-		var err error
-		if l.isExact {
-			err = tables.ArraysWithTerms(l.name, terms, examineArray)
-		} else {
-			err = tables.EntitiesWithTerms(terms, add)
+	scalars, others := l.termsToRead()
+	for i, terms := range slices.Concat(scalars, others) {
+		read := func(fn catalog.RunFunc) error { return s.tree.tables.Runs(terms, false, fn) }
+		if l.like != "" && i < len(scalars) { // SQLite passes over the other texts several times faster
+			read = func(fn catalog.RunFunc) error { return s.tree.tables.RunsLike(terms, len(place.Prefix()), l.like, fn) }
 		}
-		if err != nil {
-			return err
+		if err := l.values.listed(read, addRun); err != nil || failed != nil {
+			return false, cmp.Or(err, failed)
 		}
 	}
-	errOversized := tables.EntitiesWithTerms(l.oversized(), examine)
-	errChanged := tables.ChangedEntities(min(l.elementRevision, s.revision), catalog.LatestRevision, l.name, examine)
-	return cmp.Or(errOversized, errChanged, failed)
+	return isExact, l.values.eachUnlisted(l.keys, func(int64) bool { return true }, examine)
+}
+
+// judge tells from one of termsToRead whether its nodes may have an accepted value, and whether they surely do.
+func (l *valueList) judge(place valuekey.Place, term string) (mayBeAccepted, isSure bool) {
+	key, isElement, isOwn := place.KeyIn(term)
+	switch {
+	case isOwn && !isElement && l.goesByKey:
+		return true, !hasDot(l.name)
+	case !isOwn, valuekey.IsCut(key), !valuekey.Scalars().Contains(key), isElement && !l.goesByElement:
+		return true, false
+	}
+	text, isText := valuekey.Text(key)
+	return !isText || !l.examinesTexts || l.accepts(dust.NewString(text)), !hasDot(l.name)
 }

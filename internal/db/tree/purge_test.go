@@ -29,7 +29,7 @@ const contents = 6
 
 func newWorld(t *testing.T, seed uint64) *world {
 	pragmas := []string{"PRAGMA journal_mode=memory", "PRAGMA synchronous=off"}
-	tables, err := catalog.Open("file:"+filepath.Join(t.TempDir(), "db"), catalog.Options{Readers: 1, Pragmas: pragmas})
+	tables, err := catalog.Open("file:"+filepath.Join(t.TempDir(), "db"), catalog.Options{Readers: 1, Pragmas: pragmas, Terms: Terms})
 	if err != nil {
 		t.Fatal(err)
 	}

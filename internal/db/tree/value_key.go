@@ -31,32 +31,35 @@ func ValueKey(v dust.Value) string {
 	return valuekey.Null
 }
 
-// A value with more scalars or more bytes, such as a vector, has only the term of [valuekey.Place.Oversized]. Files
+// An array or an object with more terms or more bytes, such as a vector, has none for its elements and members. Files
 // store terms, so these limits must never change.
-const maxIndexedScalars, maxIndexedBytes = 64, 4096
+const maxTerms, maxIndexedBytes = 65, 4096
 
-// Terms returns the distinct terms under which the element index lists an attribute's value, which is compact JSON.
+// Terms returns the distinct terms under which the index lists an attribute's value, which is compact JSON.
 func Terms(attribute string, json []byte) []string {
 	place := valuekey.PlaceOf(attribute)
-	if len(json) > maxIndexedBytes {
+	if len(json) > maxIndexedBytes && (json[0] == '[' || json[0] == '{') {
 		return []string{place.Oversized()}
 	}
 	value, err := dust.Parse(json, dust.JSON)
-	terms := AppendTerms(make([]string, 0, 4), place, value)
-	if err != nil || len(terms) > maxIndexedScalars { // a query examines an oversized value, and so reports a malformed one
+	terms := AppendTerms(make([]string, 0, 1+len(value.Items())), place, value)
+	if err != nil || len(terms) > maxTerms { // a query examines an oversized value, and so reports a malformed one
 		return []string{place.Oversized()}
 	}
 	slices.Sort(terms)
 	return slices.Compact(terms)
 }
 
-// AppendTerms appends the term of each scalar within a value at a place, however large the value is.
+// AppendTerms appends the terms of a value at a place, and of its elements and members, however large the value is.
+// An array within an array has only its own term, since no filter looks into it.
 func AppendTerms(terms []string, place valuekey.Place, value dust.Value) []string {
-	if value.Kind() != dust.Array && value.Kind() != dust.Object {
-		return append(terms, place.Term(ValueKey(value)))
-	}
+	terms = append(terms, place.Term(ValueKey(value)))
 	for _, item := range value.Items() {
-		terms = AppendTerms(terms, place, item)
+		if item.Kind() == dust.Array {
+			terms = append(terms, place.Elements().Term(valuekey.Array))
+		} else {
+			terms = AppendTerms(terms, place.Elements(), item)
+		}
 	}
 	for _, m := range value.Members() {
 		terms = AppendTerms(terms, place.Member(m.Name), m.Value)

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/ncruces/go-sqlite3"
+
+	"github.com/stardustdb/stardust/internal/storage/valuekey"
 )
 
 // The bytes on the right are stored in files and must never change.
@@ -127,22 +129,21 @@ func TestALargeAttributeIsNotReadForEachOfItsNeighbors(t *testing.T) {
 	}
 }
 
-func TestReplacingAllTransactionsReplacesTheElements(t *testing.T) {
+func TestReplacingAllTransactionsReplacesTheTerms(t *testing.T) {
 	c := openTest(t)
 	labelled := func(tx *Tx, id int64, labels string) error {
-		tx.conn.terms = func(_ string, json []byte) []string { return []string{string(json)} }
 		return tx.Apply(&Transaction{ID: id, Facts: []Fact{JSONFact(1, "labels", []byte(labels))}})
 	}
-	write(t, c, func(tx *Tx) error { return errors.Join(tx.beginElementIndex(), labelled(tx, 9, `["erased"]`)) })
+	write(t, c, func(tx *Tx) error { return labelled(tx, 9, `["erased"]`) })
 	write(t, c, func(tx *Tx) error {
 		return errors.Join(tx.editLog(&Removal{DeletesAllTransactions: true}, nil), labelled(tx, 2, `["kept"]`))
 	})
 	read(t, c, LatestRevision, func(v *View) error {
-		isRight, errTerms := v.conn.queryInt(`SELECT group_concat(term) = '["kept"]' FROM element`)
-		state, err := v.elementState()
-		if isRight != 1 || state != (elementState{exists: true, revision: 2}) {
-			t.Errorf("the index has other terms, or the state %+v", state)
+		terms := ""
+		err := v.Runs(valuekey.Range{To: "\xff"}, false, func(term string, _ []int64) bool { terms += term; return true })
+		if terms != `["kept"]` {
+			t.Errorf("the index has the terms %s", terms)
 		}
-		return errors.Join(errTerms, err)
+		return err
 	})
 }

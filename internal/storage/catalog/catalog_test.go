@@ -26,7 +26,7 @@ func openTest(t *testing.T) *Catalog {
 func openUnclosed(t *testing.T) *Catalog {
 	t.Helper()
 	dsn := "file:" + filepath.Join(t.TempDir(), "c.db")
-	c, err := Open(dsn, Options{Readers: 2, Pragmas: []string{"PRAGMA journal_mode=wal", "PRAGMA synchronous=off", "PRAGMA mmap_size=0"}})
+	c, err := Open(dsn, Options{Terms: wholeValueAsTerm, Readers: 2, Pragmas: []string{"PRAGMA journal_mode=wal", "PRAGMA synchronous=off", "PRAGMA mmap_size=0"}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -412,6 +412,7 @@ func TestIDsOfRemovedRowsAreNotUsedAgain(t *testing.T) {
 
 func openDSN(t *testing.T, dsn string, o Options) *Catalog {
 	t.Helper()
+	o.Terms = wholeValueAsTerm
 	c, err := Open(dsn, o)
 	if err != nil {
 		t.Fatal(err)
@@ -451,7 +452,9 @@ func TestTheTotalsFollowCommitsOnly(t *testing.T) {
 
 func TestWrongTotalsAreReportedAndStopNoCommit(t *testing.T) {
 	for name, harm := range map[string]func(*Tx) error{
-		"damaged":     func(tx *Tx) error { return tx.conn.exec(`UPDATE setting SET crc = crc + 1`) },
+		"damaged": func(tx *Tx) error {
+			return tx.conn.exec(`UPDATE setting SET crc = crc + 1 WHERE name = ?`, []byte(settingTotals))
+		},
 		"out of date": func(tx *Tx) error { return tx.SetSetting(settingTotals, new(Totals).text()) },
 	} {
 		c := openTest(t)
@@ -491,4 +494,8 @@ func TestARowThatWaitsIsSeenOrFailsItsTransaction(t *testing.T) {
 		}
 	}
 	publish(t, c, 1)
+}
+
+func wholeValueAsTerm(_ string, json []byte) []string {
+	return []string{string(json[:min(len(json), 100)])}
 }

@@ -44,7 +44,7 @@ func (v *View) CheckRows(ctx context.Context, problem func(error)) (Counts, erro
 	err := c.run(ctx, c.checkPayloads, c.checkNodes, c.checkTree, c.checkVersions, c.checkAttributes,
 		c.checkLog, c.checkGaps, c.checkJournal, c.checkSettings, c.checkLocations)
 	if err == nil && sound { // otherwise the remaining checks would only report the same damage again
-		err = c.run(ctx, c.checkTotals, c.checkLogIsComplete, c.checkElements)
+		err = c.run(ctx, c.checkTotals, c.checkLogIsComplete, c.checkTerms)
 	}
 	return c.counts, err
 }
@@ -118,7 +118,7 @@ type checker struct {
 	view          *View
 	reportProblem func(error)
 	counts        Counts
-	expectedTerms termSum // what the element index should have
+	expectedTerms termSum // what the index of terms should have
 }
 
 // reportAndContinue reports err, if it is not nil, as a defect of one row. Its results tell conn.query to continue
@@ -276,12 +276,12 @@ func (c *checker) checkVersions() error {
 
 func (c *checker) checkAttributes() error {
 	c.expectedTerms.seed = maphash.MakeSeed()
-	elements, errState := c.view.elementState()
+	hasIndexes, errState := c.view.HasIndexes()
 	err := c.view.conn.query(`SELECT `+attributeColumns+`, entity FROM attribute`,
 		func(s *sqlite3.Stmt) (bool, error) {
 			entity := s.ColumnInt64(5)
 			a, err := scanAttribute(s, entity)
-			if elements.lists(entity, &a) {
+			if hasIndexes && isIndexed(entity, &a) {
 				for _, term := range c.view.conn.terms(a.Name, a.Value) {
 					c.expectedTerms.add(term, entity)
 				}

@@ -34,10 +34,8 @@ type conn struct {
 	// lastCounters holds the counters of the connection's previous Tx, for the next Tx to reuse. It is nil unless
 	// the previous Tx made a log-only commit; see settingLogOnlyCommits.
 	lastCounters *counters
-	// foundAttributeIndex is true once the connection has seen the attribute index in the schema.
-	foundAttributeIndex bool
-	// foundElementDamage is true once a write has met damage in the element index.
-	foundElementDamage bool
+	// foundIndexDamage is true once a write has met damage in the index of terms.
+	foundIndexDamage bool
 	// failure, if not nil, fails every statement until the pool has replaced the connection; see conn_failure.go.
 	failure error
 }

@@ -459,7 +459,7 @@ func FuzzJournal(f *testing.F) {
 }
 
 func TestTheJournalIsBoundedAndNoticesOtherSoftware(t *testing.T) {
-	c, err := Open("file:"+t.TempDir()+"/tables", Options{})
+	c, err := Open("file:"+t.TempDir()+"/tables", Options{Terms: wholeValueAsTerm})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -86,31 +86,6 @@ func TestLongRowsAreReadAndReplacedAfterAMigration(t *testing.T) {
 	}
 }
 
-func TestAMigrationKeepsTheElementIndexOnlyWithItsAnchor(t *testing.T) {
-	for _, hasAnchor := range []bool{true, false} {
-		c := openTest(t)
-		write(t, c, func(tx *Tx) error {
-			statements := `CREATE TABLE element_anchor(id INTEGER PRIMARY KEY); PRAGMA user_version = 8;`
-			if hasAnchor {
-				statements += `INSERT INTO element_anchor VALUES(0);`
-			}
-			err := tx.beginElementIndex()
-			tx.elements.builtFrom = 0
-			return errors.Join(err, tx.conn.execAll(statements))
-		})
-		for _, when := range []string{"before", "after"} {
-			read(t, c, LatestRevision, func(v *View) error {
-				_, isIndexed, err := v.Indexes()
-				if isIndexed != hasAnchor {
-					t.Errorf("%s the migration: anchor %t, index %t", when, hasAnchor, isIndexed)
-				}
-				return err
-			})
-			kit.Must(t, migrateAgain(t, c))
-		}
-	}
-}
-
 func TestOnlyAPartialFileWithTheTriggerStaysLive(t *testing.T) {
 	for _, isPartial := range []bool{true, false} {
 		c := openTest(t)

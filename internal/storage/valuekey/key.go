@@ -1,5 +1,5 @@
 // Package valuekey gives every JSON value a key: a string of bytes that sorts as the value does. Queries compare
-// keys, and the catalog's index of attributes stores them.
+// keys, and the catalog's index of terms stores them.
 //
 // A key begins with one letter for the value's class. The classes sort in this order:
 //
@@ -26,7 +26,6 @@ const (
 	classFalse    = "e"
 	classTrue     = "f"
 	classNull     = "g"
-	classUnkeyed  = "h" // only in the index, for a number or text whose key SQL does not compute
 	classArray    = "i"
 	classObject   = "j"
 	classEnd      = "k" // sorts after every key
@@ -72,7 +71,7 @@ func OfNumber(literal string) string {
 // invertDigit maps 0 to j, 1 to i, and so on.
 func invertDigit(digit rune) rune { return 'j' - (digit - '0') }
 
-// encodeExponent returns bytes that sort as exponents do. An exponent that [SQL] can meet takes one byte.
+// encodeExponent returns bytes that sort as exponents do. A usual exponent takes one byte.
 func encodeExponent(exponent int64) string {
 	const zero, largestShort = 80, 40
 	switch {
@@ -83,30 +82,3 @@ func encodeExponent(exponent int64) string {
 	}
 	return string([]byte{byte(zero + exponent)})
 }
-
-// SQL is an expression that computes the key of the column "value", a BLOB of compact JSON. It gives the keys of
-// [Unkeyed] to text with an escape or of more than 256 bytes, and to a number with an exponent or of more than 40
-// characters. It takes any other BLOB for an object, as the catalog's short forms are.
-//
-// Files store the expression in an index, which every release keeps current with its own version of SQLite. So the
-// expression must never change, and uses only functions on integers and strings, whose results are the same in all
-// versions.
-const SQL = `CAST(CASE substr(value, 1, 1)
-	WHEN x'22' THEN iif(length(value) <= 258 AND NOT instr(value, x'5c'), 'd' || substr(value, 2, length(value) - 2), 'h')
-	WHEN x'66' THEN 'e' WHEN x'74' THEN 'f' WHEN x'6e' THEN 'g' WHEN x'5b' THEN 'i'
-	ELSE CASE
-		WHEN value < x'2d' OR value >= x'3a' THEN 'j'
-		WHEN length(value) > 40 OR instr(value, x'65') OR instr(value, x'45') THEN 'h'
-		WHEN ` + sqlDigits + ` = '' THEN 'b'
-		WHEN value >= x'30' THEN 'c' || char(80 + ` + sqlExponent + `) || rtrim(` + sqlDigits + `, '0')
-		ELSE 'a' || char(80 - ` + sqlExponent + `) || ` + sqlInvertedDigits + ` || '~'
-	END
-END AS BLOB)`
-
-// The parts of SQL that take a number apart, as OfNumber does.
-const (
-	sqlDigits         = `ltrim(replace(CAST(value AS TEXT), '.', ''), '-0')`
-	sqlExponent       = `(length(` + sqlDigits + `) - max(length(value) - instr(value || '.', '.'), 0))`
-	sqlInvertedDigits = `replace(replace(replace(replace(replace(replace(replace(replace(replace(replace(rtrim(` + sqlDigits + `, '0'),
-			'0', 'j'), '1', 'i'), '2', 'h'), '3', 'g'), '4', 'f'), '5', 'e'), '6', 'd'), '7', 'c'), '8', 'b'), '9', 'a')`
-)

@@ -28,10 +28,7 @@ func Texts() Range { return Range{classText, classFalse} }
 func Sortable() Range { return Range{classNegative, classNull} }
 
 // Scalars returns the range of the keys of all values but arrays and objects.
-func Scalars() Range { return Range{classNegative, classUnkeyed} }
-
-// Unkeyed returns the range under which the index lists the numbers and texts whose keys [SQL] does not compute.
-func Unkeyed() Range { return Only(classUnkeyed) }
+func Scalars() Range { return Range{classNegative, classArray} }
 
 // Arrays returns the range of the one key that all arrays share.
 func Arrays() Range { return Only(classArray) }

@@ -1,89 +1,82 @@
 package valuekey
 
 import (
-	"bytes"
 	"crypto/sha256"
-	"encoding/binary"
-	"hash/crc32"
+	"strings"
 )
 
-// A term stands for one scalar within an attribute's value: the attribute's name, the members that lead to the
-// scalar, and the scalar's key. The terms of one place sort as their keys do, up to maxTermKey bytes. Different
-// scalars of one attribute can share a term, but different attributes never do.
+// A term says that a value with some key is at some place. It is the place, followed by the key. So the terms of one
+// place sort as their keys do, up to MaxTermKey bytes.
 //
 // Files store terms, so their form and these limits must never change. docs/design/formats-catalog.md has the form.
 const (
-	maxTermName = 16 // a longer name is replaced by as many bytes of its SHA-256
-	maxTermKey  = 24 // a longer key is cut, and followed by its CRC-32
-	// The byte after the name. Each sorts before the first letter of any key.
-	markOversized, markMember = "\x00", "\x01"
+	maxTermPath = 32  // a longer path is replaced by the start of its SHA-256
+	MaxTermKey  = 128 // a longer key is cut
+	// The byte after the path. Each sorts before the first letter of any key.
+	markOversized, markElement = "\x00", "\x01"
 )
 
-// Place is an attribute, or a member within an attribute's value. An array's elements are at the array's place.
+// Place is an attribute, or a member within an attribute's value. It goes by its path, in which dots join the names. So
+// the member loss of the attribute metrics has the same place as an attribute named metrics.loss.
 type Place struct {
-	name     string // in the form that begins a term
-	isMember bool
-	members  uint32 // the CRC-32 of the members' names, each followed by a zero byte
+	path      string
+	name      string // the path, in the form that begins a term
+	isElement bool   // an array lies on the way to the place
 }
 
-// PlaceOf returns the place of an attribute's own value.
-func PlaceOf(attribute string) Place {
-	length := min(len(attribute), maxTermName+1)
-	if length > maxTermName {
-		sum := sha256.Sum256([]byte(attribute))
-		attribute = string(sum[:maxTermName])
+// PlaceOf returns the place of an attribute's own value, or of the member at a path.
+func PlaceOf(path string) Place {
+	short := path
+	if len(path) > maxTermPath {
+		sum := sha256.Sum256([]byte(path))
+		short = string(sum[:16])
 	}
-	return Place{name: string(rune(length)) + attribute}
+	return Place{path: path, name: string(rune(min(len(path), maxTermPath+1))) + short}
 }
 
 // Member returns the place of a member of the object at p.
 func (p Place) Member(name string) Place {
-	return Place{p.name, true, crc32.Update(p.members, crc32.IEEETable, []byte(name+"\x00"))}
+	member := PlaceOf(p.path + "." + name)
+	member.isElement = p.isElement
+	return member
 }
 
-func (p Place) prefix() string {
-	if !p.isMember {
-		return p.name
+// Elements returns the place of the elements of an array at p.
+func (p Place) Elements() Place {
+	p.isElement = true
+	return p
+}
+
+// Prefix returns the start of all terms at p.
+func (p Place) Prefix() string {
+	if p.isElement {
+		return p.name + markElement
 	}
-	return p.name + markMember + bigEndian(p.members)
+	return p.name
 }
 
-func bigEndian(n uint32) string { return string(binary.BigEndian.AppendUint32(make([]byte, 0, 4), n)) }
+// Term returns the term of a value at p, by the value's key.
+func (p Place) Term(key string) string { return p.Prefix() + key[:min(len(key), MaxTermKey)] }
 
-// Term returns the term of a scalar at p, by the scalar's key.
-func (p Place) Term(key string) string {
-	if len(key) > maxTermKey {
-		key = key[:maxTermKey] + bigEndian(crc32.ChecksumIEEE([]byte(key)))
-	}
-	return p.prefix() + key
-}
-
-// Oversized returns the one term of a value that is too large to have a term for each scalar.
+// Oversized returns the term of an attribute whose value is too large to have terms for its elements and members.
 func (p Place) Oversized() string { return p.name + markOversized }
 
-// TermsOf returns a range that has the term of every scalar at p whose key lies in keys.
+// TermsOf returns a range that has the term of every value at p whose key lies in keys. Of the other values, it has only
+// terms for which [IsCut] holds.
 func (p Place) TermsOf(keys Range) Range {
-	if keys.IsSingle() {
-		return Only(p.Term(keys.From))
+	terms := Range{p.Term(keys.From), p.Term(keys.To)}
+	if len(keys.To) > MaxTermKey {
+		terms.To = Next(terms.To)
 	}
-	if len(keys.To) > maxTermKey {
-		keys.To = Next(keys.To[:maxTermKey] + "\xff\xff\xff\xff")
-	}
-	return Range{p.prefix() + keys.From[:min(len(keys.From), maxTermKey)], p.prefix() + keys.To}
+	return terms
 }
 
-// IsKeyed reports whether compact JSON is a scalar of up to 256 bytes whose own key [SQL] computes.
-func IsKeyed(json []byte) bool {
-	if len(json) == 0 || len(json) > 256 {
-		return false
-	}
-	switch json[0] {
-	case '[', '{':
-		return false
-	case '"':
-		return bytes.IndexByte(json, '\\') < 0
-	case 't', 'f', 'n':
-		return true
-	}
-	return len(json) <= 40 && !bytes.ContainsAny(json, "eE")
+// KeyIn returns the key in a term, and whether that is an element's. ok is false if the term is of another path than p.
+func (p Place) KeyIn(term string) (key string, isElement, ok bool) {
+	key, ok = strings.CutPrefix(term, p.name)
+	key, isElement = strings.CutPrefix(key, markElement)
+	return key, isElement, ok
 }
+
+// IsCut reports whether the term of a key may also stand for other keys.
+func IsCut(key string) bool { return len(key) >= MaxTermKey }
