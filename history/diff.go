@@ -78,7 +78,7 @@ func (c *comparison) compare(old, now stardust.Entry) error {
 	case was.Kind != is.Kind:
 		c.removed, c.added = append(c.removed, old), append(c.added, now)
 	case was.Digest != is.Digest:
-		names, err := c.differingAttributes(was.Entity, is.Entity)
+		names, err := c.differingNames(was.Entity, is.Entity)
 		c.changed = append(c.changed, Difference{Action: Changed, Before: new(old), After: new(now), Attributes: explicitNames(names)})
 		return err
 	case was.Revision != is.Revision, was.Entity != is.Entity:
@@ -91,13 +91,18 @@ func (c *comparison) compare(old, now stardust.Entry) error {
 	return nil
 }
 
-func (c *comparison) differingAttributes(old, now int64) ([]string, error) {
+func (c *comparison) differingNames(old, now int64) ([]string, error) {
 	was, errOld := readWrittenAttributes(c.before, old)
 	is, errNew := readWrittenAttributes(c.after, now)
-	if err := cmp.Or(errOld, errNew); err != nil {
+	return attributes.DifferingNames(was, is), cmp.Or(errOld, errNew)
+}
+
+// differingAttributes is differingNames, but a modification time alone makes no difference.
+func (c *comparison) differingAttributes(old, now int64) ([]string, error) {
+	differing, err := c.differingNames(old, now)
+	if err != nil {
 		return nil, err
 	}
-	differing := attributes.DifferingNames(was, is)
 	if slices.Contains(differing, AttributeFile) {
 		was, errOld := nodes.FileAttributes(c.before, old)
 		is, errNew := nodes.FileAttributes(c.after, now)

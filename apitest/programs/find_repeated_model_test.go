@@ -20,8 +20,8 @@ import (
 	"github.com/stardustdb/stardust/objectstore/memory"
 )
 
-// repeatModel asks the same queries after every kind of change, through handles that stay open and remember every
-// answer.
+// repeatModel asks the same queries after every kind of change, through handles that stay open, and so keep
+// their cached rows.
 type repeatModel struct {
 	*findModel
 	file       string
@@ -31,9 +31,6 @@ type repeatModel struct {
 	catchUp    func()      // brings the askers that have files of their own up to date
 	failsFlush atomic.Bool // the next flush of SQLite's log fails
 }
-
-// keepEveryAnswer makes a small database remember and correct its answers as a large one does.
-func keepEveryAnswer(db *stardust.DB) { access.Engine(db).Catalog.Answers().AddedCost.Store(1 << 30) }
 
 func newRepeatModel(t *testing.T, seed uint64) *repeatModel {
 	return &repeatModel{findModel: newFindModel(t, seed), file: newPath(t), askers: make(map[string]*stardust.DB), catchUp: func() {}}
@@ -82,10 +79,9 @@ func (m *repeatModel) ask(what string) {
 	m.askAt(what, latest.Revision(), m.queries)
 }
 
-// askAt leaves out some queries, so that answers of different ages meet the next change.
+// askAt leaves out some queries, so that cached rows of different ages meet the next change.
 func (m *repeatModel) askAt(what string, revision int64, queries []modelQuery) {
 	at := func(db *stardust.DB) stardust.Tree {
-		keepEveryAnswer(db)
 		snapshot, err := db.AsOf(revision)
 		ok(m.t, err)
 		return snapshot.Tree()
@@ -113,7 +109,7 @@ func (m *repeatModel) put(at string) stardust.Record {
 
 func (m *repeatModel) forget(o *stardust.ForgetOptions) {
 	m.seconds.Add(3600) // beyond any grace period
-	m.catchUp()         // or the revision of the answers would be kept for the replica
+	m.catchUp()         // or the replica would keep its revision from being forgotten
 	ok(m.t, errorOf(m.writer.Forget(m.t.Context(), o)))
 }
 
@@ -165,7 +161,6 @@ func (m *repeatModel) changes() map[string]func() {
 			second := m.put(at)
 			m.put(at)
 			m.catchUp()
-			// No other query has this condition, so its answers are those of the past.
 			ofThePast := []modelQuery{{top: "/d", facet: "a", options: stardust.FindOptions{Since: second.Revision - 1}}}
 			m.askAt("before a version goes", second.Revision, ofThePast)
 			ok(t, errorOf(access.ForgetVersions(t.Context(), m.writer, []stardust.Record{second})))
@@ -228,6 +223,9 @@ func (m *repeatModel) run(changes map[string]func()) {
 		changes[names[i]]()
 		m.ask("after " + names[i])
 	}
+	for _, db := range m.askers { // which compares the index with the tables
+		wantSound(m.t, db)
+	}
 }
 
 func TestARepeatedQueryFindsWhatAScanFinds(t *testing.T) {
@@ -278,14 +276,11 @@ func TestARepeatedQueryOfALiveFileFindsWhatAScanFinds(t *testing.T) {
 
 func TestPlantedBugsOfRepeatedQueriesAreCaught(t *testing.T) {
 	need.Long(t)
-	const changes, query = "../../internal/storage/catalog/changes.go", "../../internal/db/query/"
+	const catalog, query = "../../internal/storage/catalog/", "../../internal/db/query/"
 	for name, bug := range map[string]plant.Bug{
-		"a forget names no node":         {File: changes, Right: "for _, record := range c.records {", Wrong: "for _, record := range c.records[:0] {"},
-		"a forget hides a move":          {File: changes, Right: "mayHaveMoved := after <", Wrong: "mayHaveMoved := false && after <"},
-		"a move takes nothing along":     {File: changes, Right: "slices.ContainsFunc(facts, moves)", Wrong: "slices.ContainsFunc(facts[:0], moves)"},
-		"the past is the present":        {File: changes, Right: "after, through := min(then.revision, now.revision)", Wrong: "after, through := then.revision"},
-		"a page has no end":              {File: query + "first_matches.go", Right: "isAll || hasEnded", Wrong: "isAll || hasEnded || s.isDone"},
-		"a number keeps an old spelling": {File: query + "facets.go", Right: "slices.ContainsFunc(lackOldest, needsOldest)", Wrong: "slices.ContainsFunc(lackOldest[:0], needsOldest)"},
+		"a time is never replaced":   {File: catalog + "term_times.go", Right: `if before != "" {`, Wrong: `if before != "" && after == "" {`},
+		"a purge leaves its time":    {File: catalog + "term_times.go", Right: "err != nil || revision == 0", Wrong: "err != nil || revision >= 0"},
+		"the past has today's times": {File: query + "time_order.go", Right: "values.unlisted.entities, false", Wrong: "nil, false"},
 	} {
 		t.Run(name, func(t *testing.T) { bug.Check(t, "TestARepeatedQueryFindsWhatAScanFinds") })
 	}

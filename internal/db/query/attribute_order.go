@@ -31,23 +31,29 @@ func newAttributeWindows(q *Query) *attributeWindows {
 }
 
 func (k *attributeWindows) read(s *Search, window *sorter) error {
-	values, cost, err := s.valuesOf(s.query.order.attribute, valuekey.Set{k.keys}, unavailable)
-	if err == nil {
-		err = k.readListed(values, window)
-	}
-	if errors.Is(err, catalog.ErrCorrupt) { // the index is not needed
-		*window, values.scans, values.unlisted, err = *s.newSorter(), true, nil, nil
-	}
+	values, err := k.readIndex(s, s.query.order.attribute, window)
 	if err != nil {
 		return err
 	}
-	k.windowKeys = max(min(2*k.windowKeys, usualKeys), min(cost/costOfParse, mostKeys))
 	isWanted := func(entity int64) bool { return !s.sieve.rejects(entity) }
 	return values.eachUnlisted(valuekey.Set{k.keys}, isWanted, func(entity int64, value dust.Value) {
 		if key := tree.ValueKey(value); k.keys.Contains(key) {
 			window.add(candidate{position: position{key: key, entity: entity}})
 		}
 	})
+}
+
+// readIndex begins a window with the listed values of a name, and leaves the unlisted ones to its caller.
+func (k *attributeWindows) readIndex(s *Search, name string, window *sorter) (*indexedValues, error) {
+	values, cost, err := s.valuesOf(name, valuekey.Set{k.keys}, unavailable)
+	if err == nil {
+		err = k.readListed(values, window)
+	}
+	if errors.Is(err, catalog.ErrCorrupt) { // the index is not needed
+		*window, values.scans, values.unlisted, err = *s.newSorter(), true, nil, nil
+	}
+	k.windowKeys = max(min(2*k.windowKeys, usualKeys), min(cost/costOfParse, mostKeys))
+	return values, err
 }
 
 // readListed adds the next listed values to a window, and sets its cutoff unless they are the last ones.

@@ -141,7 +141,7 @@ func (s *Search) orCommitTime(stored time.Time, revision int64) (time.Time, erro
 	if isKnown {
 		return at, nil
 	}
-	at, found, err := s.tree.tables.CommitTime(revision)
+	at, found, err := s.tree.commitTime(revision)
 	if err != nil || !found {
 		return time.Time{}, err
 	}

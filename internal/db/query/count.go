@@ -20,86 +20,11 @@ func (s *Search) Count(ctx context.Context, t *Tree) (count int64, err error) {
 		return 0, err
 	}
 	s.tree = t
-	matches := s.recallMatches()
-	if matches != nil {
-		count = matches.count
-	} else {
-		matches = &contributions{isFull: t.answers == nil}
-		count, err = s.countFromNothing(ctx, matches)
-	}
-	if err == nil && !matches.isFull && s.isCostly() {
-		s.leave(kindOfCount, matches, matches.bytes())
-	}
-	return count, err
-}
-
-func (s *Search) countFromNothing(ctx context.Context, matches *contributions) (count int64, _ error) {
-	err := s.narrowForCount()
-	if err != nil {
+	if err := s.narrowForCount(); err != nil {
 		return 0, err
 	}
-	err = s.eachMatch(ctx, func(entity int64) {
-		matches.add(entity, 0)
-		count++
-	})
+	err = s.eachMatch(ctx, func(int64) { count++ })
 	return count, err
-}
-
-// kindOfCount is the kind of the answer that a count leaves: the [contributions] of all matches.
-const kindOfCount = "count"
-
-// recallMatches returns all matches if an earlier count has left them, or else nil.
-func (s *Search) recallMatches() *contributions {
-	a := s.recall(kindOfCount)
-	if a == nil {
-		return nil
-	}
-	fix := s.correctionOf(kindOfCount, a)
-	if fix == nil {
-		return nil
-	}
-	earlier, _ := a.Value.(*contributions)
-	matches := earlier.without(&fix.changed, func(int64, int) {})
-	for _, entity := range fix.matches {
-		matches.add(entity, 0)
-	}
-	if matches.isFull {
-		return nil
-	}
-	return matches
-}
-
-// countedList lists the matches that an earlier count has left. A page asks for its total, its facets and its first
-// matches under the same conditions, and so reads the other lists only once.
-type countedList struct{}
-
-// countedPerRow is how many matches in memory take as long to list as a row of an index.
-const countedPerRow = 16
-
-func (countedList) cost(s *Search, most int64) (int64, error) {
-	if most <= shortListCost { // correcting the answer alone costs more
-		return unavailable, nil
-	}
-	a := s.recall(kindOfCount)
-	if a == nil {
-		return unavailable, nil
-	}
-	matches, _ := a.Value.(*contributions)
-	return matches.count / countedPerRow, nil
-}
-
-func (countedList) read(s *Search, into *entitySet) (bool, error) {
-	matches := s.recallMatches()
-	if matches == nil || matches.count > maxListed {
-		into.isFull = true
-		return false, nil
-	}
-	for entity := range matches.all() {
-		into.add(entity)
-	}
-	v := s.sieve
-	v.unread, v.undecided, v.halfDecided, v.hasOnlyMatches = nil, nil, nil, true
-	return true, nil
 }
 
 // narrowForCount reads the lists that are worth their cost.
@@ -153,21 +78,20 @@ func (s *Search) readSoleList(budget int64) error {
 
 // isDecidedByLists reports whether [Search.passesLists] tells of every node whether it matches.
 func (s *Search) isDecidedByLists() bool {
-	return s.sieve.hasOnlyMatches || len(s.sieve.undecided) == 0 && s.outside != nil && s.query.doubts == nil && !s.query.options.testsNodes()
+	return len(s.sieve.undecided) == 0 && s.outside != nil && s.query.doubts == nil && !s.query.options.testsNodes()
 }
 
 func (s *Search) passesLists(entity int64) bool {
-	return !s.sieve.rejects(entity) && (s.sieve.hasOnlyMatches || !s.outside.has(entity))
+	return !s.sieve.rejects(entity) && !s.outside.has(entity)
 }
 
 // eachMatch calls fn with the entity of each match, in no particular order.
 func (s *Search) eachMatch(ctx context.Context, fn func(entity int64)) error {
 	q, scan, candidates := s.query, s.query.nodeScan(), s.sieve.included
 	if candidates != nil && s.isDecidedByLists() { // a removal also ends a node's attributes, so every candidate exists
+		candidates.remove(s.outside)
 		for _, entity := range candidates.entities {
-			if s.sieve.hasOnlyMatches || !s.outside.has(entity) {
-				fn(entity)
-			}
+			fn(entity)
 		}
 		return ctx.Err()
 	}
@@ -179,8 +103,17 @@ func (s *Search) eachMatch(ctx context.Context, fn func(entity int64)) error {
 	if q.doubts != nil {
 		undecided = q.filter
 	}
-	examine := s.examiner(&undecided, fn)
-	visit := func(n *catalog.Node) error { return cmp.Or(examine(n), ctx.Err()) }
+	names := undecided.names()
+	visit := func(n *catalog.Node) error {
+		isMatch, err := s.meetsOptions(n)
+		if isMatch && err == nil && names != nil {
+			isMatch, err = s.meets(n.Entity, &undecided, names)
+		}
+		if isMatch && err == nil {
+			fn(n.Entity)
+		}
+		return cmp.Or(err, ctx.Err())
+	}
 	cost, err := s.tree.costOfScan(scan)
 	if err != nil {
 		return err
@@ -197,21 +130,6 @@ func (s *Search) eachMatch(ctx context.Context, fn func(entity int64)) error {
 		}
 		return visit(&n.Node)
 	})
-}
-
-// examiner returns a function that calls fn with a node's entity if the node meets the options and a part of the filter.
-func (s *Search) examiner(part *filter, fn func(entity int64)) func(*catalog.Node) error {
-	names := part.names()
-	return func(n *catalog.Node) error {
-		isMatch, err := s.meetsOptions(n)
-		if isMatch && err == nil && names != nil {
-			isMatch, err = s.meets(n.Entity, part, names)
-		}
-		if isMatch && err == nil {
-			fn(n.Entity)
-		}
-		return err
-	}
 }
 
 // meetsOptions reports whether a node lies in the searched part of the tree, and meets the options.

@@ -42,11 +42,7 @@ func (s *Search) Facets(ctx context.Context, t *Tree, attribute string) ([]Facet
 		if err != nil {
 			return nil, err
 		}
-		for _, c := range pass.counts {
-			if c.count > 0 {
-				best = append(best, c)
-			}
-		}
+		best = slices.AppendSeq(best, maps.Values(pass.counts))
 		slices.SortFunc(best, func(a, b *valueCount) int {
 			return cmp.Or(cmp.Compare(b.count, a.count), strings.Compare(a.key, b.key))
 		})
@@ -69,79 +65,14 @@ func (s *Search) Facets(ctx context.Context, t *Tree, attribute string) ([]Facet
 
 // countValues returns a pass that has counted the values in a range of keys, or in its first part.
 func (s *Search) countValues(ctx context.Context, attribute string, keys valuekey.Range) (*facetPass, error) {
-	if keys != valuekey.Sortable() { // the first pass has read the lists
-		pass := newFacetPass(attribute, keys, false)
-		return pass, pass.run(ctx, s)
-	}
-	kind := "facets of " + attribute
-	pass := s.recallFacets(kind, attribute)
-	if pass == nil {
-		s.sieve.offer(countedList{})
+	if keys == valuekey.Sortable() { // later passes use the same lists
 		s.sieve.offer(&valueList{name: attribute, keys: valuekey.Set{valuekey.All()}, accepts: func(dust.Value) bool { return true }, goesByKey: true})
-		pass = newFacetPass(attribute, keys, s.tree.answers != nil)
-		err := s.narrowForCount()
-		if err == nil {
-			err = pass.run(ctx, s)
-		}
-		if err != nil {
+		if err := s.narrowForCount(); err != nil {
 			return nil, err
 		}
 	}
-	if !pass.sources.isFull && s.isCostly() {
-		s.leave(kind, &countedValues{pass.numbered, pass.sources}, int64(pass.bytes)+pass.sources.bytes())
-	}
-	return pass, nil
-}
-
-// countedValues is the answer that facets leave. It has the fields of a [facetPass] that has counted all values.
-type countedValues struct {
-	numbered []*valueCount
-	sources  *contributions
-}
-
-// recallFacets returns a pass that has counted all values, if an earlier search has left them, or else nil.
-func (s *Search) recallFacets(kind, attribute string) *facetPass {
-	a := s.recall(kind)
-	if a == nil {
-		return nil
-	}
-	fix := s.correctionOf(kind, a)
-	if fix == nil {
-		return nil
-	}
-	earlier, _ := a.Value.(*countedValues)
-	p := earlier.without(attribute, &fix.changed)
-	err := p.countEach(s.tree, fix.matches)
-	if err != nil || p.sources.isFull {
-		return nil
-	}
-	return p
-}
-
-// without returns a pass that has counted the values of all other nodes.
-func (v *countedValues) without(attribute string, nodes *entitySet) *facetPass {
-	p := &facetPass{attribute: attribute, keys: valuekey.Sortable(), counts: make(map[string]*valueCount, len(v.numbered)), sources: v.sources}
-	copies := make([]valueCount, len(v.numbered))
-	for i, c := range v.numbered {
-		copies[i] = valueCount{key: c.key, count: c.count, oldest: c.oldest}
-		p.insert(&copies[i])
-	}
-	var lackOldest []*valueCount
-	p.sources = v.sources.without(nodes, func(entity int64, number int) {
-		c := p.numbered[number]
-		c.count--
-		if c.oldest == entity {
-			c.oldest = math.MaxInt64
-			lackOldest = append(lackOldest, c)
-		}
-	})
-	needsOldest := func(c *valueCount) bool { return c.count > 0 && !valuekey.Texts().Contains(c.key) }
-	if slices.ContainsFunc(lackOldest, needsOldest) {
-		for entity, number := range p.sources.all() {
-			p.numbered[number].oldest = min(p.numbered[number].oldest, entity)
-		}
-	}
-	return p
+	pass := &facetPass{attribute: attribute, keys: keys, counts: make(map[string]*valueCount)}
+	return pass, pass.run(ctx, s)
 }
 
 // firstWanted returns the first values that contain [FrontEndOptions.ValuePart], at most limit.
@@ -168,9 +99,8 @@ func (s *Search) firstWanted(ctx context.Context, attribute string, values []*va
 
 // valueCount counts the nodes that have a value.
 type valueCount struct {
-	key    string
-	number int // the index in facetPass.numbered
-	count  int64
+	key   string
+	count int64
 	// oldest is the lowest entity that has the value. It is valid only if the value is no text. latest is the entity that
 	// was counted last.
 	oldest, latest int64
@@ -201,13 +131,6 @@ type facetPass struct {
 	keys      valuekey.Range
 	counts    map[string]*valueCount
 	bytes     int
-	// sources has the values of each counted node, by their indexes in numbered. It is full if the pass is no answer.
-	sources  *contributions
-	numbered []*valueCount
-}
-
-func newFacetPass(attribute string, keys valuekey.Range, isAnswer bool) *facetPass {
-	return &facetPass{attribute: attribute, keys: keys, counts: make(map[string]*valueCount), sources: &contributions{isFull: !isAnswer}}
 }
 
 func (p *facetPass) run(ctx context.Context, s *Search) error {
@@ -237,7 +160,7 @@ func (p *facetPass) drain(s *Search, matches *entitySet) error {
 	if values := p.allValuesIfCheaper(s, matches.size()); values != nil {
 		return p.countAmong(values, matches.membership())
 	}
-	return p.countEach(s.tree, matches.entities)
+	return s.tree.eachValue(p.attribute, matches.entities, p.countValue)
 }
 
 // unknownCount stands for a number of matches that may be that of all nodes.
@@ -303,18 +226,9 @@ func (p *facetPass) countRun(key string, entities []int64) {
 		return
 	}
 	p.countKey(entities[0], key)
-	c := p.counts[key]
-	if c == nil { // the key is left to another pass
-		return
+	if c := p.counts[key]; c != nil { // or else the key is left to another pass
+		c.count += int64(len(entities) - 1)
 	}
-	c.count += int64(len(entities) - 1)
-	for i := 1; i < len(entities) && !p.sources.isFull; i++ {
-		p.sources.add(entities[i], c.number)
-	}
-}
-
-func (p *facetPass) countEach(t *Tree, entities []int64) error {
-	return t.eachValue(p.attribute, entities, p.countValue)
 }
 
 func itemsToCount(value dust.Value) []dust.Value {
@@ -342,29 +256,19 @@ func (p *facetPass) countKey(entity int64, key string) {
 			return
 		}
 		c = &valueCount{key: strings.Clone(key), oldest: entity}
-		p.insert(c)
+		p.counts[c.key] = c
+		p.bytes += valueCountBytes + len(c.key)
 	}
 	if c.latest != entity {
 		c.count++
 		c.oldest, c.latest = min(c.oldest, entity), entity
-		p.sources.add(entity, c.number)
 	}
 	if p.bytes > maxSortBytes {
 		p.dropLaterHalf()
 	}
 }
 
-func (p *facetPass) insert(c *valueCount) {
-	p.counts[c.key] = c
-	p.bytes += valueCountBytes + len(c.key)
-	c.number = len(p.numbered)
-	if !p.sources.isFull {
-		p.numbered = append(p.numbered, c)
-	}
-}
-
 func (p *facetPass) dropLaterHalf() {
-	p.sources, p.numbered = &contributions{isFull: true}, nil
 	keys := slices.Sorted(maps.Keys(p.counts))
 	p.keys.To = keys[len(keys)/2] // no single value takes maxSortBytes, so one stays
 	for _, key := range keys[len(keys)/2:] {

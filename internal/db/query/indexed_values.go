@@ -127,7 +127,6 @@ func (x *indexedValues) listed(read func(catalog.RunFunc) error, fn catalog.RunF
 	}
 	t := x.search.tree
 	return read(func(term string, entities []int64) bool {
-		t.work += costOfRun
 		if hasDot(x.name) {
 			entities = slices.Compact(entities)
 		}

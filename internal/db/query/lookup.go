@@ -45,8 +45,6 @@ func (l *lookup) next(s *Search) (*candidate, error) {
 	return c, nil
 }
 
-func (l *lookup) ahead() ([]candidate, bool) { return l.sorted, l.isLastPass }
-
 // locate sets the position of a candidate of which only the entity is known. It reports false if it has found that
 // the node lies outside the search.
 func (s *Search) locate(c *candidate) (mayMatch bool, _ error) {

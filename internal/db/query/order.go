@@ -37,15 +37,14 @@ func parseOrder(orderBy string) order {
 
 // key returns the key of a node, or "" if it has none. It needs only the argument that the order is by.
 func (o *order) key(n *catalog.Node, modified time.Time, attribute dust.Value) string {
-	var buffer [12]byte
+	var buffer [8]byte
 	switch {
 	case o.field == fieldName:
 		return n.Name
 	case o.field == fieldSize && n.File:
 		return string(binary.BigEndian.AppendUint64(buffer[:0], uint64(n.Size)))
 	case o.field == fieldModified:
-		seconds := binary.BigEndian.AppendUint64(buffer[:0], uint64(modified.Unix())+1<<63)
-		return string(binary.BigEndian.AppendUint32(seconds, uint32(modified.Nanosecond())))
+		return valuekey.OfTime(modified)
 	}
 	return sortKey(attribute)
 }

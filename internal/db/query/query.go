@@ -73,18 +73,12 @@ func (o *FrontEndOptions) newPart(text string) spelling.Part {
 	return spelling.NewPart(text)
 }
 
-// conditions returns the options without those that only say which part of the matches is returned, and how. So a new
-// option counts as a condition unless it is named here.
-func (o *Options) conditions() Options {
+// testsNodes reports whether an option needs a node's row to decide whether the node matches. A new option counts as
+// such unless it is named here.
+func (o *Options) testsNodes() bool {
 	c := *o
 	c.OrderBy, c.Limit, c.After, c.OmitAttributes, c.Select = "", 0, "", false, nil
 	c.FrontEnd.ValuePart, c.FrontEnd.OmitModified, c.FrontEnd.Root = "", false, ""
-	return c
-}
-
-// testsNodes reports whether an option needs a node's row to decide whether the node matches.
-func (o *Options) testsNodes() bool {
-	c := o.conditions()
 	c.Where, c.FrontEnd.Zone, c.FrontEnd.OmitTop, c.FrontEnd.WordScope, c.FrontEnd.LooseAccents = nil, nil, false, InNames, false
 	return !reflect.ValueOf(c).IsZero()
 }
@@ -110,7 +104,6 @@ type Query struct {
 	options    Options    // with Digest in lower case, and without decorations in Path
 	document   dust.Value // the filter as it was given
 	filter     filter
-	typedTimes []*timeRange // what the typed conditions' times stand for
 	doubts     []doubt
 	suspicions []suspicion
 	names      []pattern // a node's name must match all
@@ -201,7 +194,7 @@ func (q *Query) parseConditions(document dust.Value, now time.Time) error {
 			return tree.Within("condition "+tree.Quote(typed), err)
 		}
 	}
-	q.doubts, q.suspicions, q.typedTimes = p.doubts, p.unexcusedSuspicions(), p.times
+	q.doubts, q.suspicions = p.doubts, p.unexcusedSuspicions()
 	if q.options.Kind != kindSymlink {
 		return nil
 	}

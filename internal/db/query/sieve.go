@@ -38,58 +38,6 @@ type list interface {
 	read(s *Search, into *entitySet) (isExact bool, _ error)
 }
 
-// entitySet collects entities in any order. After seal it is a set.
-type entitySet struct {
-	entities []int64
-	isFull   bool // entities beyond maxListed were dropped
-}
-
-// add reports whether the set takes more entities.
-func (e *entitySet) add(entity int64) bool {
-	e.isFull = e.isFull || len(e.entities) == maxListed
-	if !e.isFull {
-		e.entities = append(e.entities, entity)
-	}
-	return !e.isFull
-}
-
-func (e *entitySet) addAll(entities []int64) {
-	e.isFull = e.isFull || len(e.entities)+len(entities) > maxListed
-	if !e.isFull {
-		e.entities = append(e.entities, entities...)
-	}
-}
-
-// membership returns [entitySet.has] for a set that will not change. It is faster for one with many entities.
-func (e *entitySet) membership() func(entity int64) bool {
-	if len(e.entities) == 0 {
-		return e.has
-	}
-	first, last := e.entities[0], e.entities[len(e.entities)-1]
-	if (last-first)/64 > e.size() {
-		return e.has
-	}
-	bits := make([]uint64, (last-first)/64+1)
-	for _, entity := range e.entities {
-		bits[(entity-first)>>6] |= 1 << ((entity - first) & 63)
-	}
-	return func(entity int64) bool {
-		return first <= entity && entity <= last && bits[(entity-first)>>6]&(1<<((entity-first)&63)) != 0
-	}
-}
-
-func (e *entitySet) seal() {
-	slices.Sort(e.entities)
-	e.entities = slices.Compact(e.entities)
-}
-
-func (e *entitySet) has(entity int64) bool {
-	_, found := slices.BinarySearch(e.entities, entity)
-	return found
-}
-
-func (e *entitySet) size() int64 { return int64(len(e.entities)) }
-
 // offer is a list that a sieve may read.
 type offer struct {
 	list
@@ -105,10 +53,9 @@ type sieve struct {
 	// undecided has the parts of the filter that a node which passes the sieve can still fail.
 	undecided []*filter
 	// halfDecided has those of the undecided parts for which a list was read that is not exact.
-	halfDecided    []*filter
-	included       *entitySet // nil until a list has been read that includes
-	excluded       entitySet  // used only while included is nil
-	hasOnlyMatches bool       // included has no other nodes, and nothing is left to decide
+	halfDecided []*filter
+	included    *entitySet // nil until a list has been read that includes
+	excluded    entitySet  // used only while included is nil
 }
 
 // newSieve returns a sieve with the lists for the clauses of a filter. isExact asks for lists that decide their clauses,
@@ -195,7 +142,6 @@ func (v *sieve) read(s *Search, i int) error {
 		listed.entities = slices.Clone(v.excluded.entities)
 	}
 	isExact, err := o.read(s, listed)
-	s.tree.work += listed.size()
 	if listed.isFull || errors.Is(err, catalog.ErrCorrupt) {
 		return nil
 	}
@@ -204,12 +150,13 @@ func (v *sieve) read(s *Search, i int) error {
 	case err != nil:
 		return err
 	case !o.excludes:
-		if v.included != nil || v.excluded.size() > 0 {
-			listed.entities = slices.DeleteFunc(listed.entities, v.rejects)
+		if v.included != nil {
+			listed.intersect(v.included)
 		}
+		listed.remove(&v.excluded)
 		v.included, v.excluded = listed, entitySet{}
 	case v.included != nil:
-		v.included.entities = slices.DeleteFunc(v.included.entities, listed.has)
+		v.included.remove(listed)
 	default:
 		v.excluded = *listed
 	}

@@ -8,8 +8,6 @@ import (
 )
 
 // trial decides a query's suspicions before its search begins. It answers each clue by a search for one match.
-//
-// The verdict rests on other nodes than the matches, so no remembered answer includes it.
 type trial struct {
 	suspicions []suspicion // those that are undecided
 	confirmed  int         // how many clues have confirmed the first suspicion
@@ -36,9 +34,7 @@ func (s *Search) tryPage(t *Tree) (isAcquitted bool, err error) {
 				return false, err
 			}
 		}
-		withoutAnswers := *t // an answer's key lacks the clue
-		withoutAnswers.answers = nil
-		found, err := r.probe.NextPage(&withoutAnswers)
+		found, err := r.probe.NextPage(t)
 		if len(found) > 0 && c.isNamed {
 			r.named = found[0].Path
 		}

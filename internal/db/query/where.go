@@ -44,7 +44,6 @@ type typedParser struct {
 	doubts     []doubt
 	suspicions []suspicion
 	keywords   []keywordUse // of all comparisons with true, false or null
-	times      []*timeRange // of all tests that compare times
 	// acceptsBothSpellings makes a text equal to its composed and its decomposed form.
 	acceptsBothSpellings bool
 	// hasWordsAsBound is true if a value is compared with several unquoted words that are neither a time nor a number.

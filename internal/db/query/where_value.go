@@ -73,9 +73,6 @@ func (p *typedParser) convert(c typedComparison) (filter, error) {
 	if errYear == nil {
 		t.times = c.times(year, year.AddDate(1, 0, 0))
 	}
-	if t.times != nil {
-		p.times = append(p.times, t.times)
-	}
 	if t.readsTexts() && len(p.doubts) == doubtsBefore {
 		t.unclear = takesUnclear
 		p.suspectUnclearTexts(c, t)

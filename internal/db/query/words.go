@@ -100,7 +100,6 @@ func (s *Search) hasWords(n *catalog.Node) (bool, error) {
 	if s.query.hasWords(n.Name, dust.Value{}) {
 		return true, nil
 	}
-	s.tree.work += costOfSeek
 	all, _, err := tree.AttributeObject(s.tree.state, n.Entity)
 	return s.query.hasWords(n.Name, all), err
 }
@@ -144,7 +143,6 @@ func (l wordList) read(s *Search, into *entitySet) (bool, error) {
 	}
 	var bad error
 	err = s.tree.tables.ScanAttributes(l.like, l.ignoresAccents, func(entity int64, name string, value []byte) bool {
-		s.tree.work++
 		if scope.includes(name) && !s.sieve.rejects(entity) && mayBeIn(value) {
 			bad = withParsed(entity, name, value, addIfFound)
 		}

@@ -16,7 +16,6 @@ import (
 	"github.com/stardustdb/stardust/client"
 	"github.com/stardustdb/stardust/internal/gateway/api"
 	"github.com/stardustdb/stardust/internal/gateway/grant"
-	"github.com/stardustdb/stardust/internal/testing/access"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 )
 
@@ -97,7 +96,6 @@ func TestCountsAndSuggestionsRevealOnlyWhatAnAccountMayRead(t *testing.T) {
 	putWithAttributes(t, db, "homely/hidden", "owner hidden labels [hidden]")
 	putWithAttributes(t, db, "home/a=b", `labels [paid] "app/state" hidden`)
 	putWithAttributes(t, db, "home/a=b", `owner ada "app/hidden" 1`)
-	access.Engine(db).Catalog.Answers().AddedCost.Store(1 << 30) // so that each query leaves its answer for the next account
 	h := api.New(db, nil)
 	owner := serve(t, h, &grant.Grant{})
 	confined, link := serve(t, h, &grant.Grant{Root: "home"}), serve(t, h, &grant.Grant{Root: "home", PresentOnly: true})

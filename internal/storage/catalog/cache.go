@@ -69,6 +69,7 @@ const (
 	keySummary                              // a FileSummary, by entity (id) and revision (revision)
 	keyAttributes                           // an AttributeObject, by entity (id) and revision (revision)
 	keyReadableRevision                     // present if the revision (id) is readable
+	keyCommitTime                           // the time of a transaction (id), as a FileSummary
 	keyLastRevision                         // the latest revision, which every transaction changes
 )
 
@@ -151,10 +152,10 @@ type rowCache struct {
 	tableState          tableState // the state that the cached rows belong to; used only in a read-only catalog
 }
 
-// SetBudget enables the row cache and the cache of answers, with memory from b. Call it before the first [Catalog.WithLookup].
-func (c *Catalog) SetBudget(b MemoryBudget) { c.cache.budget, c.answers.budget = b, b }
+// SetBudget enables the row cache, with memory from b. Call it before the first [Catalog.WithLookup].
+func (c *Catalog) SetBudget(b MemoryBudget) { c.cache.budget = b }
 
-// DropCache frees the cached rows, pages and answers, and returns their memory to the budget. It reports whether any
+// DropCache frees the cached rows and pages, and returns their memory to the budget. It reports whether any
 // memory was returned.
 func (c *Catalog) DropCache() bool {
 	m := &c.cache
@@ -166,8 +167,7 @@ func (c *Catalog) DropCache() bool {
 	if lent > 0 {
 		m.budget.Release(lent)
 	}
-	hadAnswers := c.answers.drop()
-	return lent > 0 || hadAnswers
+	return lent > 0
 }
 
 func (m *rowCache) get(k cacheKey) *cachedRow {
@@ -512,6 +512,18 @@ func (l *Lookup) Summary(entity, revision int64, read func(*View) (FileSummary, 
 		return FileSummary{}, err
 	}
 	return r.summary, nil
+}
+
+// CommitTime is like [View.CommitTime], but uses the row cache.
+func (l *Lookup) CommitTime(id int64) (at time.Time, found bool, _ error) {
+	r, err := l.row(cacheKey{kind: keyCommitTime, id: id}, func(v *View, r *cachedRow) (found bool, err error) {
+		r.summary.Modified, found, err = v.CommitTime(id)
+		return found, err
+	})
+	if r == nil {
+		return at, false, err
+	}
+	return r.summary.Modified, true, nil
 }
 
 // AttributeObject returns the attributes of one version of a node. On a cache miss, it calls read to parse them.

@@ -316,7 +316,7 @@ func (t *Tx) editLog(r *Removal, c *forgetChanges) error {
 		}
 		for facts := range ByEntity(tr.Facts) {
 			if entity := facts[0].Entity; affected[entity] {
-				if err := t.applyEntity(tr.ID, entity, facts); err != nil {
+				if err := t.applyEntity(tr, entity, facts); err != nil {
 					return err
 				}
 			}

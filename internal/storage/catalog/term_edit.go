@@ -42,23 +42,36 @@ func (t *Tx) indexAttribute(entity int64, before, after *AttributeRow) error {
 	if was {
 		a, change = before, -1
 	}
+	for _, term := range t.conn.terms(a.Name, a.Value) {
+		t.editTerm(term, termEdit{entity, change})
+	}
+	return t.limitTermEdits()
+}
+
+func (t *Tx) editTerm(term string, e termEdit) {
 	if t.termEdits == nil {
 		t.termEdits = make(map[string][]termEdit)
 	}
-	for _, term := range t.conn.terms(a.Name, a.Value) {
-		t.termEdits[term] = append(t.termEdits[term], termEdit{entity, change})
-		t.termEditCount++
-	}
+	t.termEdits[term] = append(t.termEdits[term], e)
+	t.termEditCount++
+}
+
+// limitTermEdits writes the collected edits if they are many.
+func (t *Tx) limitTermEdits() error {
 	if t.termEditCount < maxTermEdits {
 		return nil
 	}
+	t.hasWrittenTermsEarly = true
 	return t.writeTermEdits()
 }
 
-// unindexEntity notes that all attribute rows of an entity are about to be deleted.
+// unindexEntity notes that the node and all attribute rows of an entity are about to be deleted.
 func (t *Tx) unindexEntity(entity int64) error {
 	if !t.hasIndexes {
 		return t.dropUnusedIndexes() // which could keep the entity's values
+	}
+	if err := t.unindexTime(entity); err != nil {
+		return err
 	}
 	return t.visibleAttributes(entity, func(s *sqlite3.Stmt) (bool, error) {
 		a, err := scanAttribute(s, entity)
@@ -69,7 +82,7 @@ func (t *Tx) unindexEntity(entity int64) error {
 	})
 }
 
-// unindexAll empties the index, since all attribute rows are about to be deleted.
+// unindexAll empties the index, since all nodes and attribute rows are about to be deleted.
 func (t *Tx) unindexAll() error {
 	if !t.hasIndexes {
 		return t.dropUnusedIndexes()
@@ -89,10 +102,15 @@ func (t *Tx) writeTermEdits() error {
 	var run []int64
 	for _, term := range slices.Sorted(maps.Keys(t.termEdits)) {
 		for edits := netEdits(t.termEdits[term]); len(edits) > 0 && err == nil; {
-			edits, err = t.editRun([]byte(term), edits, &run)
+			edits, err = t.editRun(term, edits, &run)
 		}
 	}
 	t.termEdits, t.termEditCount = nil, 0
+	return t.asIndexDamage(cmp.Or(err, t.conn.insertWaitingRows()))
+}
+
+// asIndexDamage makes the next commit give up the indexes if err reports damage.
+func (t *Tx) asIndexDamage(err error) error {
 	if errors.Is(err, ErrCorrupt) {
 		t.conn.foundIndexDamage = true
 		return fmt.Errorf("%w: %w", ErrIndexDamaged, err)
@@ -116,14 +134,11 @@ func netEdits(edits []termEdit) []termEdit {
 
 // editRun applies the first of a term's net edits, and those that belong to the same run. It returns the others.
 // buffer is scratch space.
-func (t *Tx) editRun(term []byte, edits []termEdit, buffer *[]int64) (rest []termEdit, err error) {
+func (t *Tx) editRun(term string, edits []termEdit, buffer *[]int64) (rest []termEdit, err error) {
 	run, next := (*buffer)[:0], int64(0) // next is the first entity of the following run, or 0
-	err = t.conn.query(`SELECT first, steps FROM term WHERE term = ? AND first <= ? ORDER BY first DESC`, func(s *sqlite3.Stmt) (_ bool, err error) {
-		run, err = appendRun(run, s)
-		return false, err
-	}, term, edits[0].entity)
-	if err == nil && len(edits) > 1 {
-		next, err = t.conn.queryInt(`SELECT first FROM term WHERE term = ? AND first > ? ORDER BY first`, term, edits[0].entity)
+	// New nodes come after every run. Few share their time with an earlier commit, so a backup need not look for one.
+	if !isTimeTerm(term) || !t.isNew(edits[0].entity) || t.hasWrittenTermsEarly {
+		run, next, err = t.runAround(run, []byte(term), edits)
 	}
 	if err != nil {
 		return nil, err
@@ -145,22 +160,40 @@ func (t *Tx) editRun(term []byte, edits []termEdit, buffer *[]int64) (rest []ter
 		}
 	}
 	*buffer = run
-	if first != 0 && (len(run) == 0 || run[0] != first) {
-		err = t.conn.exec(`DELETE FROM term WHERE term = ? AND first = ?`, term, first)
+	replaces := len(run) > 0 && run[0] == first
+	if first != 0 && !replaces {
+		err = t.conn.exec(`DELETE FROM term WHERE term = ? AND first = ?`, []byte(term), first)
 	}
-	return edits, cmp.Or(err, t.putRuns(term, run, isAppend))
+	return edits, cmp.Or(err, t.putRuns([]byte(term), run, replaces, isAppend))
 }
 
-// putRuns stores entities as runs. Appends fill their runs. Otherwise a run that overflows is halved, or else each later
-// insertion would split off a run of one entity.
-func (t *Tx) putRuns(term []byte, entities []int64, isAppend bool) (err error) {
+// runAround appends to run the entities of the run to which the first edit belongs. If there are more edits, it also
+// returns the first entity of the following run.
+func (t *Tx) runAround(run []int64, term []byte, edits []termEdit) (_ []int64, next int64, err error) {
+	err = t.conn.query(`SELECT first, steps FROM term WHERE term = ? AND first <= ? ORDER BY first DESC`, func(s *sqlite3.Stmt) (_ bool, err error) {
+		run, err = appendRun(run, s)
+		return false, err
+	}, term, edits[0].entity)
+	if err == nil && len(edits) > 1 {
+		next, err = t.conn.queryInt(`SELECT first FROM term WHERE term = ? AND first > ? ORDER BY first`, term, edits[0].entity)
+	}
+	return run, next, err
+}
+
+// putRuns stores entities as runs, of which the first may replace a stored one. Appends fill their runs. Otherwise a run
+// that overflows is halved, or else each later insertion would split off a run of one entity.
+func (t *Tx) putRuns(term []byte, entities []int64, replaces, isAppend bool) (err error) {
 	var buffer [runBytes + binary.MaxVarintLen64]byte
-	for len(entities) > 0 && err == nil {
+	for ; len(entities) > 0 && err == nil; replaces = false {
 		steps, n := encodeRun(buffer[:0], entities, runBytes)
 		if n < len(entities) && !isAppend {
 			steps, n = encodeRun(buffer[:0], entities, runBytes/2)
 		}
-		err = t.conn.exec(`INSERT OR REPLACE INTO term(term, first, steps) VALUES(?, ?, ?)`, term, entities[0], steps)
+		if replaces {
+			err = t.conn.exec(`UPDATE term SET steps = ? WHERE term = ? AND first = ?`, steps, term, entities[0])
+		} else {
+			err = t.insert(`INSERT INTO term(term, first, steps) VALUES(?, ?, ?)`, term, entities[0], steps)
+		}
 		entities = entities[n:]
 	}
 	return err

@@ -19,7 +19,8 @@ import (
 //
 // Invariants:
 //
-//   - While the file has its indexes (see index_build.go), the table has exactly the terms of the current attributes.
+//   - While the file has its indexes (see index_build.go), the table has exactly the terms of the current attributes,
+//     and those of term_times.go.
 //   - The runs of a term do not overlap, and the entities in a run ascend.
 //   - An entity is in a run once for each of its attributes that has the term. Only a term whose path has a dot can come
 //     from several.
@@ -135,10 +136,17 @@ func (s *termSum) add(term string, entity int64) {
 	s.sum += maphash.Comparable(s.seed, pair{term, entity})
 }
 
-// checkTerms compares the index with the terms that checkAttributes has found.
+// checkTerms compares the index with the terms that checkAttributes has found, and those of the times.
 func (c *checker) checkTerms() error {
 	hasIndexes, err := c.view.HasIndexes()
 	if err != nil || !hasIndexes {
+		return err
+	}
+	err = c.view.eachTimeTerm(func(entity int64, term string) error {
+		c.expectedTerms.add(term, entity)
+		return nil
+	})
+	if err != nil {
 		return err
 	}
 	stored, isOrdered := termSum{seed: c.expectedTerms.seed}, true

@@ -2,7 +2,9 @@ package valuekey
 
 import (
 	"crypto/sha256"
+	"encoding/binary"
 	"strings"
+	"time"
 )
 
 // A term says that a value with some key is at some place. It is the place, followed by the key. So the terms of one
@@ -80,3 +82,16 @@ func (p Place) KeyIn(term string) (key string, isElement, ok bool) {
 
 // IsCut reports whether the term of a key may also stand for other keys.
 func IsCut(key string) bool { return len(key) >= MaxTermKey }
+
+// NameOfTimes is the name at whose place the modification times of nodes are. No attribute has it.
+const NameOfTimes = ""
+
+// OfTime returns the key of a modification time. Such keys sort as their times do, and occur only under [NameOfTimes].
+func OfTime(t time.Time) string {
+	var buffer [12]byte
+	seconds := binary.BigEndian.AppendUint64(buffer[:0], uint64(t.Unix())+1<<63)
+	return string(binary.BigEndian.AppendUint32(seconds, uint32(t.Nanosecond())))
+}
+
+// Times returns a range that has the key of every modification time.
+func Times() Range { return Range{Next(markElement), "\xff"} }

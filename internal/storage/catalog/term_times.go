@@ -1,0 +1,87 @@
+package catalog
+
+import (
+	"time"
+
+	"github.com/stardustdb/stardust/internal/storage/valuekey"
+)
+
+// Each node has a term for its modification time. That is the time in its file metadata, or else that of the commit
+// which changed the node last.
+
+func timeTerm(stored, committed time.Time) string {
+	if stored.IsZero() {
+		stored = committed
+	}
+	return valuekey.PlaceOf(valuekey.NameOfTimes).Term(valuekey.OfTime(stored))
+}
+
+// isTimeTerm reports whether a term comes from timeTerm. Any other begins with the length of a name.
+func isTimeTerm(term string) bool { return term[0] == 0 }
+
+// nodeTime is what the index has of a node's time.
+type nodeTime struct {
+	stored time.Time // zero if the node has none
+	term   string
+}
+
+// indexedTime reads the time of a current node, before that changes. It returns the zero value in a file without the
+// indexes.
+func (t *Tx) indexedTime(n *Node) (at nodeTime, err error) {
+	if !t.hasIndexes {
+		return at, nil
+	}
+	var committed time.Time
+	at.stored, err = t.StoredTime(n.Entity)
+	if err == nil && at.stored.IsZero() {
+		committed, _, err = t.CommitTime(n.Revision)
+	}
+	at.term = timeTerm(at.stored, committed)
+	return at, t.asIndexDamage(err) // without the indexes, the write need not read these rows
+}
+
+// indexTime notes that the term of a node's time changes. An empty term stands for no node.
+func (t *Tx) indexTime(entity int64, before, after string) error {
+	if before == after || !t.hasIndexes {
+		return nil
+	}
+	if before != "" {
+		t.editTerm(before, termEdit{entity, -1})
+	}
+	if after != "" {
+		t.editTerm(after, termEdit{entity, 1})
+	}
+	return t.limitTermEdits()
+}
+
+// unindexTime notes that an entity's node, if it has one, is about to be deleted.
+func (t *Tx) unindexTime(entity int64) error {
+	if !t.hasIndexes {
+		return nil
+	}
+	revision, err := t.conn.queryInt(`SELECT revision FROM node WHERE entity = ?`, entity)
+	if err != nil || revision == 0 {
+		return err
+	}
+	before, err := t.indexedTime(&Node{Entity: entity, Revision: revision})
+	if err != nil {
+		return err
+	}
+	return t.indexTime(entity, before.term, "")
+}
+
+// eachTimeTerm calls fn with the term of each node's time, until fn fails. The view must be of the latest revision.
+func (v *View) eachTimeTerm(fn func(entity int64, term string) error) error {
+	var revision int64 // neighbours mostly come from one commit
+	var committed time.Time
+	return v.ScanNodes(&NodeScan{WithStoredTimes: true}, func(n *ScannedNode) (err error) {
+		if n.StoredTime.IsZero() && n.Revision != revision {
+			revision = n.Revision
+			committed, _, err = v.CommitTime(revision)
+		}
+		if err != nil {
+			return err
+		}
+		return fn(n.Entity, timeTerm(n.StoredTime, committed))
+	})
+}
