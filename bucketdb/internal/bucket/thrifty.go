@@ -66,11 +66,14 @@ func PlanSparseReads(chunks []bucketformat.Chunk, sizes map[bucketformat.PackNam
 	return all
 }
 
-// IsPartial reports whether the read covers less than two thirds of its pack.
-func (r *PackRead) IsPartial() bool {
+// Bytes returns how many bytes of its pack the read still covers.
+func (r *PackRead) Bytes() int64 {
 	last := &r.Chunks[len(r.Chunks)-1]
-	return 3*(last.Offset+last.StoredSize-r.Chunks[0].Offset) < 2*r.Pack.Size
+	return last.Offset + last.StoredSize - r.Chunks[0].Offset
 }
+
+// IsPartial reports whether the read covers less than two thirds of its pack.
+func (r *PackRead) IsPartial() bool { return 3*r.Bytes() < 2*r.Pack.Size }
 
 func sortByLocation(chunks []bucketformat.Chunk) {
 	slices.SortFunc(chunks, func(a, b bucketformat.Chunk) int {

@@ -232,6 +232,7 @@ func (r *Reader) isSplitByAppend() bool {
 // read, like a payload of one chunk.
 func (r *Reader) readSplitByAppend(ctx context.Context, data []byte) error {
 	for offset := int64(0); offset < r.payload.Size; {
+		r.expect(ctx, offset, r.payload.Size)
 		at, err := r.locate(ctx, offset)
 		if err != nil {
 			return err
@@ -250,7 +251,6 @@ func (r *Reader) readSplitByAppend(ctx context.Context, data []byte) error {
 // also caches the chunk.
 func (r *Reader) readAndCacheIfRepeated(ctx context.Context, at chunkSpan, data []byte) error {
 	s := r.store
-	s.announceReads(ctx, at)
 	var b *buffer
 	if r.readsWhole && at.checkSize() == nil && s.firstReads.isSecondRead(at.row) {
 		b = s.memory.getForCache(at.size)

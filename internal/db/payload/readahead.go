@@ -58,13 +58,12 @@ func (a *readAhead) advance(ctx context.Context, r *Reader, offset int64) error 
 		}
 		a.close(r.store) // the next chunk's memory was reclaimed, so start over
 	}
-	whole := sequential || offset == 0
-	f, err := a.prepareFetch(ctx, r, offset, true, whole)
+	f, err := a.prepareFetch(ctx, r, offset, true)
 	if err != nil {
 		return err
 	}
 	a.startPendingReads(ctx, r.store)
-	if whole {
+	if sequential || offset == 0 {
 		// A read from offset 0 counts as sequential too, so start reading ahead.
 		a.next = append(a.next, f)
 		a.fill(ctx, r)
@@ -93,10 +92,10 @@ func (a *readAhead) fill(ctx context.Context, r *Reader) {
 	defer a.startPendingReads(ctx, r.store)
 	for len(a.next) < readAheadChunks {
 		end := a.next[len(a.next)-1].span.end()
-		if end >= r.payload.Size {
+		if end >= r.payload.Size || !r.mayReadAhead(end) {
 			return
 		}
-		f, err := a.prepareFetch(ctx, r, end, false, true)
+		f, err := a.prepareFetch(ctx, r, end, false)
 		if err != nil || f == nil {
 			return // an error is reported when the caller reaches this chunk
 		}
@@ -116,8 +115,8 @@ func (a *readAhead) startPendingReads(ctx context.Context, s *Store) {
 }
 
 // prepareFetch prepares the read of the chunk that contains offset. If memory is short, it returns an error if required is
-// set, and otherwise a nil fetch. whole means that the following chunks will be read too.
-func (a *readAhead) prepareFetch(ctx context.Context, r *Reader, offset int64, required, whole bool) (*chunkFetch, error) {
+// set, and otherwise a nil fetch.
+func (a *readAhead) prepareFetch(ctx context.Context, r *Reader, offset int64, required bool) (*chunkFetch, error) {
 	at, err := r.locate(ctx, offset)
 	if err != nil {
 		return nil, err
@@ -136,9 +135,6 @@ func (a *readAhead) prepareFetch(ctx context.Context, r *Reader, offset int64, r
 		}
 	} else if f.buffer = r.store.memory.getForBackground(at.size); f.buffer == nil {
 		return nil, nil
-	}
-	if whole {
-		r.store.announceReads(ctx, at)
 	}
 	a.pendingReads = append(a.pendingReads, chunkRead{at, f.buffer.initForUse(at.size), func(_ catalog.Chunk, err error) {
 		defer close(f.done)

@@ -39,7 +39,8 @@ type Reader struct {
 	mu               sync.Mutex
 	segment          *catalog.Segment // the most recently used segment of the payload's manifest
 	lastChunkStarted chunkSpan        // the last chunk whose first byte ReadAt read
-	prefetches       sync.WaitGroup   // background loads; started only with mu held, while the reader is open
+	run              readRun
+	prefetches       sync.WaitGroup // background loads; started only with mu held, while the reader is open
 }
 
 // NewReader opens a payload. Call it within the catalog lookup l that found c. The reader may outlive the lookup.
@@ -160,6 +161,7 @@ func (r *Reader) Read(ctx context.Context, p []byte) (int, error) {
 	if r.waitsForMemory {
 		return r.readWaitingForMemory(ctx, p)
 	}
+	r.expect(ctx, r.position, int64(len(p)))
 	data, err := r.readAhead.bytesAt(ctx, r, r.position)
 	if err != nil {
 		return 0, r.store.explainIfForgotten(ctx, &r.payload, err)
@@ -187,6 +189,7 @@ func (r *Reader) WriteN(ctx context.Context, w io.Writer, limit int64) (total in
 		if err := ctx.Err(); err != nil {
 			return total, nil, err
 		}
+		r.expect(ctx, r.position, limit-total)
 		data, err := r.next(ctx, buffer, limit-total)
 		if err != nil {
 			return total, nil, err
@@ -294,9 +297,9 @@ func (r *Reader) readChunks(ctx context.Context, data []byte) error {
 		var spans []chunkSpan
 		for len(spans) < 2 && offset < r.payload.Size && err == nil {
 			var at chunkSpan
+			r.expect(ctx, offset, r.payload.Size)
 			at, err = r.locate(ctx, offset)
 			if err == nil {
-				r.store.announceReads(ctx, at)
 				at.checksumsOnly = r.checksumsOnly.Load()
 				spans, offset = append(spans, at), at.end()
 			}
@@ -337,6 +340,7 @@ func (r *Reader) ReadAt(ctx context.Context, p []byte, offset int64) (total int,
 		if at >= r.payload.Size {
 			return total, io.EOF
 		}
+		r.expect(ctx, at, int64(len(p)-total))
 		s, err := r.locate(ctx, at)
 		if err != nil {
 			return total, err
@@ -440,13 +444,16 @@ func (r *Reader) trackSequentialRead(ctx context.Context, at chunkSpan) {
 			s.releaseEvicted(b)
 		}
 	}
-	s.announceReads(ctx, at)
 	if r.checksumsOnly.Load() {
 		return
 	}
 	// The end of the prefetched range advances by two chunks at every other call, so that the two are hashed as a
 	// pair.
-	r.prefetch(ctx, at.next[:min(len(at.next), readAheadChunks+len(at.next)%2)])
+	count := 0
+	for start := at.end(); count < min(len(at.next), readAheadChunks+len(at.next)%2) && r.mayReadAhead(start); count++ {
+		start += at.next[count].Size
+	}
+	r.prefetch(ctx, at.next[:count])
 }
 
 // prefetch loads chunks into the cache in the background, as far as memory allows. It skips chunks that are cached,

@@ -115,6 +115,7 @@ type hashed struct {
 }
 
 func (*hashed) HintReads(context.Context, []catalog.ChunkRef) {}
+func (*hashed) MaxHintBytes() int64                           { return 0 }
 func (h *hashed) ReportUse(int64)                             { h.chunks.Add(1) }
 
 func TestReadsInSequenceAreReadAheadForAndLeaveTheCacheToOthers(t *testing.T) {

@@ -18,6 +18,8 @@ type Upstream interface {
 	Read(ctx context.Context, c *catalog.Chunk, data []byte) error
 	// HintReads is a hint that the chunks will be read soon, in this order. It does not wait for them.
 	HintReads(ctx context.Context, chunks []catalog.ChunkRef)
+	// MaxHintBytes returns how many bytes ahead of a reader the upstream can keep. Zero means that hints are of no use.
+	MaxHintBytes() int64
 	// ReportUse reports to the upstream that a chunk was read from the database file.
 	ReportUse(chunk int64)
 }
@@ -59,29 +61,6 @@ func (s *Store) reportUse(chunk int64) {
 	if r := s.upstream.Load(); r != nil {
 		r.ReportUse(chunk)
 	}
-}
-
-// A reader announces to the upstream as many bytes ahead as its offset in the payload, within these bounds.
-const (
-	minAnnouncedBytes = 4 << 20
-	maxAnnouncedBytes = 16 << 20
-)
-
-// announceReads tells the upstream that a chunk, and then the chunks that follow it, are about to be read.
-func (s *Store) announceReads(ctx context.Context, at chunkSpan) {
-	r := s.upstream.Load()
-	if r == nil || s.cache.has(at.row) {
-		return
-	}
-	budget := min(max(at.start, minAnnouncedBytes), maxAnnouncedBytes)
-	chunks := []catalog.ChunkRef{{Chunk: at.row, Size: at.size}}
-	for _, e := range at.next {
-		if budget -= e.Size; budget < 0 {
-			break
-		}
-		chunks = append(chunks, e)
-	}
-	r.HintReads(ctx, chunks)
 }
 
 // HintReads forwards to the upstream another process's hint that the chunks will be read soon.
