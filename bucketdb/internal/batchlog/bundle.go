@@ -19,10 +19,15 @@ import (
 // MaxOverdueBundles limits how many missing older bundles one call of WriteBundles writes.
 const MaxOverdueBundles = 32
 
+// maxShortBundleBytes bounds a short bundle. Larger batches take longer to transfer than to request.
+const maxShortBundleBytes = 2 << 20
+
+func (l *Log) smallestBundle() int64 { return cmp.Or(l.ShortBundleSize, l.BundleSizes[0]) }
+
 // listBundleSpans lists the bundles that may help to read batches first to last, ordered by their first batch. It
 // ignores unknown object names, which belong to a newer release.
 func (l *Log) listBundleSpans(ctx context.Context, first, last int64) ([]Span, error) {
-	if last-first+1 < l.BundleSizes[0] {
+	if last-first+1 < l.smallestBundle() {
 		return nil, nil // the range is too short for any bundle to help
 	}
 	var spans []Span
@@ -153,7 +158,7 @@ func (l *Log) WriteBundles(ctx context.Context, base, since, head int64) error {
 			if there[s] || last <= since && written >= MaxOverdueBundles {
 				continue
 			}
-			if err := l.writeBundle(ctx, s); err != nil {
+			if err := l.writeBundle(ctx, s, bucketformat.MaxBundleSize); err != nil {
 				return fmt.Errorf("write %q in %s: %w", s.Path(), l.store, err)
 			}
 			written++
@@ -162,12 +167,25 @@ func (l *Log) WriteBundles(ctx context.Context, base, since, head int64) error {
 	return nil
 }
 
-func (l *Log) writeBundle(ctx context.Context, s Span) error {
+// EndsShortBundle reports whether the writer of a batch should call WriteShortBundle.
+func (l *Log) EndsShortBundle(b *Batch) bool {
+	size := l.ShortBundleSize
+	return size > 0 && b.Number%size == 0 && b.Number-size >= b.Base.Number && !b.RemovesRows()
+}
+
+// WriteShortBundle writes the short bundle that ends with batch last. Such bundles cover the batches after the last long
+// one, of which a new reader would otherwise request up to a thousand. A missing one is never made up for.
+func (l *Log) WriteShortBundle(ctx context.Context, last int64) error {
+	return l.writeBundle(ctx, Span{last - l.ShortBundleSize + 1, last}, maxShortBundleBytes)
+}
+
+// writeBundle writes a bundle, unless its batches have more than maxBytes.
+func (l *Log) writeBundle(ctx context.Context, s Span, maxBytes int) error {
 	u := bucketformat.Bundle{Identity: l.identity, First: s.First}
 	size := 0
 	var sum digest.Digest
 	batches := l.Range(ctx, s.First, s.Last)
-	if s.Last-s.First < l.BundleSizes[0] {
+	if s.Last-s.First < l.smallestBundle() {
 		batches = l.readSegments(ctx, s.First, s.Last, nil) // there are no smaller bundles to list
 	}
 	for got, err := range batches {
@@ -180,7 +198,7 @@ func (l *Log) writeBundle(ctx context.Context, s Span) error {
 		if len(u.Batches) > 0 && got.Previous != sum {
 			return damage.ObjectErrorf("%q in %s does not follow the batch before it: one of the two was replaced", Path(got.Number), l.store)
 		}
-		if size += len(got.Data) + 10; size > bucketformat.MaxBundleSize {
+		if size += len(got.Data) + 10; size > maxBytes {
 			return nil
 		}
 		sum = got.Sum

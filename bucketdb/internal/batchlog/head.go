@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
 	"github.com/stardustdb/stardust/objectstore"
@@ -39,6 +40,14 @@ func (l *Log) HeadFrom(ctx context.Context, known int64) (*Batch, error) {
 // findEnd searches from batch known for a batch without a successor, and returns its number and the batch. With an
 // error, it still returns the number at which the search stopped.
 func (l *Log) findEnd(ctx context.Context, known int64) (int64, *Batch, error) {
+	if known > 0 { // it mostly is the last, which takes one round trip to confirm
+		var head *Batch
+		var failed error
+		isLast := l.isLastBeside(ctx, known, func() { head, failed = l.Get(ctx, known) })
+		if isLast && failed == nil && head.Expired == nil {
+			return known, head, nil
+		}
+	}
 	for {
 		n, err := l.headNumber(ctx, known)
 		if err != nil {
@@ -58,6 +67,31 @@ func (l *Log) findEnd(ctx context.Context, known int64) (int64, *Batch, error) {
 		}
 		known = n + 1
 	}
+}
+
+// isLastBeside reports whether the log has no batch after number n, and meanwhile calls work. After an error it reports
+// false, which leaves the error to the full search.
+func (l *Log) isLastBeside(ctx context.Context, n int64, work func()) bool {
+	var hasNext bool
+	var listed int64
+	var errNext, errList error
+	var requests sync.WaitGroup
+	requests.Go(func() { hasNext, errNext = l.Has(ctx, n+1) })
+	requests.Go(func() { listed, errList = l.firstNumberAfter(ctx, n) })
+	work()
+	requests.Wait()
+	return !hasNext && listed == 0 && errNext == nil && errList == nil
+}
+
+// IsStillHead reports whether an earlier result of Head is still the log's last batch, without downloading it. After an
+// error it reports false.
+func (l *Log) IsStillHead(ctx context.Context, b *Batch) bool {
+	var isSame bool
+	isLast := b.ETag != "" && l.isLastBeside(ctx, b.Number, func() {
+		meta, err := objectstore.Head(ctx, l.store, Path(b.Number))
+		isSame = err == nil && meta.ETag == b.ETag
+	})
+	return isLast && isSame // a GC turns a batch into a tombstone before it trims the next one
 }
 
 // checkNoGapAfter returns an error if batch n+1 is missing although the log has later batches.

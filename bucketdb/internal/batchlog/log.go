@@ -17,6 +17,8 @@ type Log struct {
 	// BundleSizes are the possible numbers of batches in a bundle, ascending. A bundle ends
 	// at a multiple of its size. They may be changed before the log is first used.
 	BundleSizes []int64
+	// ShortBundleSize is the number of batches in the bundles of [Log.WriteShortBundle], or zero for none.
+	ShortBundleSize int64
 
 	store     objectstore.Store
 	identity  bucketformat.Identity
@@ -27,7 +29,7 @@ type Log struct {
 // New returns the log of the database with that identity. It makes no request. problem is called, perhaps
 // concurrently, for each unusable bundle whose batches are read singly instead.
 func New(store objectstore.Store, identity bucketformat.Identity, problem func(error)) *Log {
-	return &Log{BundleSizes: []int64{1024, 16384}, store: store, identity: identity, onProblem: problem}
+	return &Log{BundleSizes: []int64{1024, 16384}, ShortBundleSize: 32, store: store, identity: identity, onProblem: problem}
 }
 
 // SetStore replaces the log's store by another way to the same objects. It must not be called concurrently with other
@@ -46,11 +48,21 @@ type Batch struct {
 	// IsTrimmed is true if the batch's tombstone was deleted too. Expired is then a copy of the last tombstone
 	// before the trim.
 	IsTrimmed bool
+	// IsHeaderOnly is true if the batch lacks its rows, packs and moves; see [Batch.Header].
+	IsHeaderOnly bool
 }
 
 // NewBatch pairs the decoded batch b with data, the bytes of its object.
 func NewBatch(b *bucketformat.Batch, data []byte) *Batch {
 	return &Batch{Batch: b, Data: data, Sum: bucketformat.BatchDigest(data)}
+}
+
+// Header returns a copy of the batch with only what a writer or a reader needs to continue after it.
+func (b *Batch) Header() *Batch {
+	h := b.NextEmpty()
+	h.Identity, h.Number, h.Previous, h.Before = b.Identity, b.Number, b.Previous, b.Before
+	h.Writer, h.Nonce, h.Time = b.Writer, b.Nonce, b.Time
+	return &Batch{Batch: h, Sum: b.Sum, ETag: b.ETag, IsHeaderOnly: true}
 }
 
 // AsTombstone returns the batch's tombstone: the stored one if the batch has expired, and otherwise a computed one.

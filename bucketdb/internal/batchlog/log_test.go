@@ -26,7 +26,7 @@ func newLog(t *testing.T, n int64) *testLog {
 	t.Helper()
 	l := &testLog{t: t, problems: make(chan error, 100)}
 	l.Log = New(memory.New(nil), bucketformat.Identity{1}, func(err error) { l.problems <- err })
-	l.BundleSizes = []int64{4, 16}
+	l.BundleSizes, l.ShortBundleSize = []int64{4, 16}, 0
 	var previous digest.Digest
 	for i := range n {
 		data := (&bucketformat.Batch{Identity: l.identity, Number: i + 1, Previous: previous, Time: time.Unix(1, 0)}).Encode()

@@ -11,10 +11,10 @@ import (
 const maxPrefetchSize, urgentBatches = 1 << 20, 2
 
 // ReadAhead is how many batches are read concurrently, since they are small and each request has latency. A bundle
-// counts as bundleWeight batches.
+// of more than shortBundleBatches counts as bundleWeight batches.
 const (
-	ReadAhead    = 16
-	bundleWeight = 8
+	ReadAhead                        = 16
+	bundleWeight, shortBundleBatches = 8, 32
 )
 
 // segment is a part of the log that is read at once: one batch, or a bundle.
@@ -25,7 +25,7 @@ type segment struct {
 
 // weight returns how much the segment counts against the ReadAhead limit.
 func (s *segment) weight() int {
-	if s.bundle != nil {
+	if s.bundle != nil && s.bundle.Last-s.bundle.First >= shortBundleBatches {
 		return bundleWeight
 	}
 	return 1
@@ -41,6 +41,21 @@ func (l *Log) Range(ctx context.Context, first, last int64) iter.Seq2[*Batch, er
 			return
 		}
 		l.readSegments(ctx, first, last, spans)(yield)
+	}
+}
+
+// RangeThrough is like Range up to a batch that the caller has read, and does not download that one again.
+func (l *Log) RangeThrough(ctx context.Context, first int64, last *Batch) iter.Seq2[*Batch, error] {
+	if last.Data == nil || last.Number < first || last.Number%l.smallestBundle() == 0 { // a bundle may end with it
+		return l.Range(ctx, first, last.Number)
+	}
+	return func(yield func(*Batch, error) bool) {
+		for got, err := range l.Range(ctx, first, last.Number-1) {
+			if !yield(got, err) || err != nil {
+				return
+			}
+		}
+		yield(last, nil)
 	}
 }
 

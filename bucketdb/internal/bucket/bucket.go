@@ -56,7 +56,7 @@ func New(store objectstore.Store, identity bucketformat.Identity) *Bucket {
 // Configure sets the log's bundle sizes, unless bundleSizes is nil, and the callback that ReportProblem calls.
 func (b *Bucket) Configure(bundleSizes []int64, problem func(error)) {
 	if bundleSizes != nil {
-		b.Log.BundleSizes = bundleSizes
+		b.Log.BundleSizes, b.Log.ShortBundleSize = bundleSizes, 0
 	}
 	b.onProblem = problem
 }
@@ -78,11 +78,27 @@ func (b *Bucket) ReportProblem(err error) {
 }
 
 // RaiseHeadHint records that the log probably has batch n, which shortens the next search for the last batch.
-func (b *Bucket) RaiseHeadHint(n int64) { b.headHint.Store(max(n, b.headHint.Load())) }
+func (b *Bucket) RaiseHeadHint(n int64) {
+	for old := b.headHint.Load(); old < n && !b.headHint.CompareAndSwap(old, n); {
+		old = b.headHint.Load()
+	}
+}
 
-// HintHeadFromListing lists one page of the log and raises the head hint, so that Head need not search for the end
+// SnapshotsAndHeadHint returns [Bucket.Snapshots], and raises the head hint as far as one page of the log after them shows.
+func (b *Bucket) SnapshotsAndHeadHint(ctx context.Context) ([]Snapshot, error) {
+	var listing sync.WaitGroup
+	listing.Go(func() { b.hintHeadFromListing(ctx) }) // which is enough for a young log
+	snapshots, err := b.Snapshots(ctx)
+	listing.Wait()
+	if len(snapshots) > 0 {
+		b.hintHeadFromListing(ctx)
+	}
+	return snapshots, err
+}
+
+// hintHeadFromListing lists one page of the log and raises the head hint, so that Head need not search for the end
 // of a short log. That search takes two round trips for each doubling of the log's length.
-func (b *Bucket) HintHeadFromListing(ctx context.Context) {
+func (b *Bucket) hintHeadFromListing(ctx context.Context) {
 	const page = 1000
 	known := b.headHint.Load()
 	for meta, err := range b.Store.List(ctx, &objectstore.ListOptions{Prefix: batchlog.Prefix, Offset: string(batchlog.Path(known))}) {

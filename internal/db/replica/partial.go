@@ -30,6 +30,23 @@ func (d *DB) SetKeep(ctx context.Context, keep string) error {
 	return d.aside(ctx, false, func(tx *catalog.Tx) error { return tx.MakePartial(keep) })
 }
 
+// settingKnownHead names the setting of KnownHead.
+const settingKnownHead = "head"
+
+// KnownHead returns what SetKnownHead has stored, or "".
+func (d *DB) KnownHead(ctx context.Context) (head string, err error) {
+	err = d.read(ctx, func(v *catalog.View) (err error) {
+		head, err = v.Setting(settingKnownHead)
+		return err
+	})
+	return head, err
+}
+
+// SetKnownHead stores a description of the last batch that the file has of its bucket.
+func (d *DB) SetKnownHead(ctx context.Context, head string) error {
+	return d.aside(ctx, false, func(tx *catalog.Tx) error { return tx.SetSetting(settingKnownHead, head) })
+}
+
 // MakeLive has a partial file refuse every commit that no upstream takes. MakeWhole ends that.
 func (d *DB) MakeLive(ctx context.Context) error {
 	return d.aside(ctx, false, (*catalog.Tx).MakeLiveReplica)

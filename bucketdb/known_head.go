@@ -1,0 +1,49 @@
+package bucketdb
+
+import (
+	"context"
+	"encoding/json"
+
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
+	"github.com/stardustdb/stardust/bucketdb/internal/lineage"
+	"github.com/stardustdb/stardust/objectstore"
+)
+
+// The replica in a cache is opened by every short process, and mostly finds nothing new. Comparing it with the log takes
+// several round trips, and a download of the last batch, which may have megabytes. So the replica stores that batch's
+// header. If the log still ends with the same object, the next process continues as if the last one had stayed open.
+
+// rememberHead stores the header of the batch with which a cached replica ends. A failure only costs time.
+func rememberHead(ctx context.Context, db database, o *PullOptions, head *batchlog.Batch) {
+	if !o.isCacheReplica || db.file() == nil || head == nil || head.IsHeaderOnly || head.Expired != nil {
+		return
+	}
+	if text, err := json.Marshal(head.Header()); err == nil {
+		_ = db.file().SetKnownHead(ctx, string(text))
+	}
+}
+
+// resumeAtKnownHead reports whether the file is known to have all of the log. It then sets the puller's bucket and head.
+func (p *puller) resumeAtKnownHead(ctx context.Context, store objectstore.Store) bool {
+	if !p.options.isCacheReplica || p.db.file() == nil || p.bucket != nil || p.wantedKeepSetting != p.currentKeepSetting {
+		return false
+	}
+	// After any error, the full comparison decides.
+	var head batchlog.Batch
+	text, err := p.db.file().KnownHead(ctx)
+	if err != nil || json.Unmarshal([]byte(text), &head) != nil || head.Batch == nil {
+		return false
+	}
+	at, err := p.db.Position(ctx)
+	if err != nil || at != head.After {
+		return false
+	}
+	b := bucket.New(store, head.Identity)
+	if hasTip, _ := lineage.HadTip(ctx, p.db, at, &head); !hasTip || !b.Log.IsStillHead(ctx, &head) {
+		return false
+	}
+	b.RaiseHeadHint(head.Number)
+	p.bucket, p.head, p.lastBatch, p.localPosition, p.report.Revision = b, &head, &head, at, at.Transaction
+	return true
+}
