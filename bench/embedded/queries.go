@@ -29,7 +29,7 @@ type job struct {
 	Writes  []document
 	InBatch bool // one commit makes all writes
 	Patches bool // the writes change only attributes
-	IsFirst bool // the caches are emptied beforehand, so that no answer is remembered
+	IsFirst bool // the caches are emptied beforehand
 	isOne   bool // the queries count as one
 }
 
@@ -175,7 +175,7 @@ type queryRow struct {
 // noSlower is the goal of a row that need only keep its speed.
 const noSlower = 1.05
 
-// first makes a row's job begin without remembered answers.
+// first makes a row's job begin with empty caches.
 func first(jobOf func(int) job) func(int) job {
 	return func(round int) job {
 		j := jobOf(round)
@@ -248,14 +248,14 @@ func (c *corpus) pageRows() (rows []queryRow) {
 	view := f{"$and": []f{{"owner": f{"$exists": true}}, {"labels": f{"$ne": "archived"}}}}
 	const inView = ` WHERE owner IS NOT NULL AND id NOT IN (SELECT id FROM label WHERE label = 'archived')`
 	for _, row := range []struct {
-		name                 string
-		firstGoal, againGoal float64
-		queries              []query
+		name    string
+		goal    float64
+		queries []query
 	}{
-		{"count the 5 % of files in one team", 0.3, 0, []query{{Path: "/docs", Filter: f{"team": 3}, Counts: true, sql: `file WHERE team = 3`}}},
-		{"count the files with a common label", 0.2, 0, []query{{Path: "/docs", Filter: f{"labels": "inbox"}, Counts: true, sql: `label WHERE label = 'inbox'`}}},
-		{"count the files for each label", 0.2, 0, []query{{Path: "/docs", Facets: "labels", Options: o{Limit: 10}, sql: `label`}}},
-		{"a search page with facets", 0.5, 0.01, []query{
+		{"count the 5 % of files in one team", 0.3, []query{{Path: "/docs", Filter: f{"team": 3}, Counts: true, sql: `file WHERE team = 3`}}},
+		{"count the files with a common label", 0.2, []query{{Path: "/docs", Filter: f{"labels": "inbox"}, Counts: true, sql: `label WHERE label = 'inbox'`}}},
+		{"count the files for each label", 0.2, []query{{Path: "/docs", Facets: "labels", Options: o{Limit: 10}, sql: `label`}}},
+		{"a search page with facets", 0.5, []query{
 			{Path: "/", Filter: view, Counts: true, sql: `file` + inView},
 			{Path: "/", Filter: view, Facets: "labels", Options: o{Limit: 10}, sql: `label JOIN file USING(id)` + inView},
 			{Path: "/", Filter: view, Options: o{OrderBy: "-$modified", Limit: 50}, sql: inView + ` ORDER BY modified DESC LIMIT 50`},
@@ -266,7 +266,7 @@ func (c *corpus) pageRows() (rows []queryRow) {
 			c.rewrite(c.documents(int(c.commits)*131%(c.files/2), 2, c.files/2))
 			return ask(round)
 		}
-		rows = append(rows, queryRow{row.name + ", the first time", row.firstGoal, first(ask)}, queryRow{row.name + ", after two writes", row.againGoal, askAfterWrites})
+		rows = append(rows, queryRow{row.name + ", the first time", row.goal, first(ask)}, queryRow{row.name + ", after two writes", 0, askAfterWrites})
 	}
 	return rows
 }

@@ -23,6 +23,9 @@ func (s *Search) Count(ctx context.Context, t *Tree) (count int64, err error) {
 	if err := s.narrowForCount(); err != nil {
 		return 0, err
 	}
+	if matches := s.listedMatches(); matches != nil {
+		return matches.size(), ctx.Err()
+	}
 	err = s.eachMatch(ctx, func(int64) { count++ })
 	return count, err
 }
@@ -76,25 +79,32 @@ func (s *Search) readSoleList(budget int64) error {
 	return v.read(s, 0)
 }
 
-// isDecidedByLists reports whether [Search.passesLists] tells of every node whether it matches.
+// isDecidedByLists reports whether the lists and s.outside tell of every node whether it matches.
 func (s *Search) isDecidedByLists() bool {
 	return len(s.sieve.undecided) == 0 && s.outside != nil && s.query.doubts == nil && !s.query.options.testsNodes()
 }
 
-func (s *Search) passesLists(entity int64) bool {
-	return !s.sieve.rejects(entity) && !s.outside.has(entity)
+// listsAllow returns whether a node matches, for a search that the lists decide, and in which they only exclude.
+func (s *Search) listsAllow() func(entity int64) bool {
+	excluded := entitySet{entities: slices.Concat(s.sieve.excluded.entities, s.outside.entities)}
+	excluded.seal()
+	isExcluded := excluded.membership()
+	return func(entity int64) bool { return !isExcluded(entity) }
 }
 
-// eachMatch calls fn with the entity of each match, in no particular order.
+// listedMatches returns all matches if the lists have decided them, or else nil.
+func (s *Search) listedMatches() *entitySet {
+	matches := s.sieve.included
+	if matches == nil || !s.isDecidedByLists() {
+		return nil
+	}
+	matches.remove(s.outside) // a removal also ends a node's attributes, so every listed node exists
+	return matches
+}
+
+// eachMatch examines the candidates, and calls fn with the entity of each match, in no particular order.
 func (s *Search) eachMatch(ctx context.Context, fn func(entity int64)) error {
 	q, scan, candidates := s.query, s.query.nodeScan(), s.sieve.included
-	if candidates != nil && s.isDecidedByLists() { // a removal also ends a node's attributes, so every candidate exists
-		candidates.remove(s.outside)
-		for _, entity := range candidates.entities {
-			fn(entity)
-		}
-		return ctx.Err()
-	}
 	var undecided filter
 	for _, clause := range s.sieve.undecided {
 		undecided.conditions = append(undecided.conditions, clause.conditions...)

@@ -84,8 +84,14 @@ func (e *entitySet) seal() {
 
 // remove takes the entities of another set out of e.
 func (e *entitySet) remove(other *entitySet) {
-	if other.size() > 0 {
+	if other.size() > maxOutside {
 		e.entities = slices.DeleteFunc(e.entities, other.membership())
+		return
+	}
+	for _, entity := range other.entities {
+		if i, found := slices.BinarySearch(e.entities, entity); found {
+			e.entities = slices.Delete(e.entities, i, i+1)
+		}
 	}
 }
 

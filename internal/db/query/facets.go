@@ -136,8 +136,11 @@ type facetPass struct {
 func (p *facetPass) run(ctx context.Context, s *Search) error {
 	if s.sieve.included == nil && s.isDecidedByLists() {
 		if values := p.allValuesIfCheaper(s, unknownCount); values != nil {
-			return cmp.Or(p.countAmong(values, s.passesLists), ctx.Err())
+			return cmp.Or(p.countAmong(values, s.listsAllow()), ctx.Err())
 		}
+	}
+	if matches := s.listedMatches(); matches != nil {
+		return cmp.Or(p.countMatches(s, matches), ctx.Err())
 	}
 	var matches entitySet
 	var failed error
@@ -157,6 +160,10 @@ func (p *facetPass) run(ctx context.Context, s *Search) error {
 func (p *facetPass) drain(s *Search, matches *entitySet) error {
 	defer func() { matches.entities = matches.entities[:0] }()
 	matches.seal()
+	return p.countMatches(s, matches)
+}
+
+func (p *facetPass) countMatches(s *Search, matches *entitySet) error {
 	if values := p.allValuesIfCheaper(s, matches.size()); values != nil {
 		return p.countAmong(values, matches.membership())
 	}

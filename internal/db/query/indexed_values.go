@@ -24,6 +24,8 @@ type indexedValues struct {
 	scans  bool     // all values are unlisted
 	// unlisted has the nodes with unlisted values, apart from the edited ones. It is nil until it is needed.
 	unlisted *entitySet
+	// priced is about how many entities the terms have whose cost was asked for.
+	priced int64
 }
 
 const (
@@ -86,6 +88,7 @@ func (x *indexedValues) costOfTerms(terms valuekey.Set, perEntity, most int64) (
 		if err != nil {
 			return 0, err
 		}
+		x.priced += entities
 		sum += runs*costOfRun + entities/entitiesPerCost + entities*perEntity
 	}
 	return sum, nil

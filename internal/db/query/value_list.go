@@ -173,7 +173,7 @@ func (l *valueList) read(s *Search, into *entitySet) (isExact bool, _ error) {
 			into.add(entity)
 		}
 	}
-	isExact = true
+	isExact, into.entities = true, slices.Grow(into.entities, int(min(l.values.priced, maxListed)))
 	place := valuekey.PlaceOf(l.name)
 	var failed error
 	addRun := func(term string, entities []int64) bool {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/ncruces/go-sqlite3"
 )
@@ -137,7 +138,7 @@ func netEdits(edits []termEdit) []termEdit {
 func (t *Tx) editRun(term string, edits []termEdit, buffer *[]int64) (rest []termEdit, err error) {
 	run, next := (*buffer)[:0], int64(0) // next is the first entity of the following run, or 0
 	// New nodes come after every run. Few share their time with an earlier commit, so a backup need not look for one.
-	if !isTimeTerm(term) || !t.isNew(edits[0].entity) || t.hasWrittenTermsEarly {
+	if !strings.HasPrefix(term, timePrefix) || !t.isNew(edits[0].entity) || t.hasWrittenTermsEarly {
 		run, next, err = t.runAround(run, []byte(term), edits)
 	}
 	if err != nil {

@@ -55,6 +55,10 @@ func isIndexed(entity int64, a *AttributeRow) bool {
 func appendRun(entities []int64, row *sqlite3.Stmt) ([]int64, error) {
 	entity, steps := row.ColumnInt64(0), row.ColumnRawBlob(1)
 	for entities = append(entities, entity); len(steps) > 0; entities = append(entities, entity) {
+		if steps[0] < 0x80 { // nearly every step of a long run
+			entity, steps = entity+int64(steps[0]), steps[1:]
+			continue
+		}
 		step, n := binary.Uvarint(steps)
 		if n <= 0 || step >= uint64(forever) {
 			return nil, corrupt("the index of terms has a malformed row")

@@ -9,15 +9,15 @@ import (
 // Each node has a term for its modification time. That is the time in its file metadata, or else that of the commit
 // which changed the node last.
 
+// timePrefix is that of the place of [valuekey.NameOfTimes]. Any other term begins with the length of a name.
+const timePrefix = "\x00"
+
 func timeTerm(stored, committed time.Time) string {
 	if stored.IsZero() {
 		stored = committed
 	}
-	return valuekey.PlaceOf(valuekey.NameOfTimes).Term(valuekey.OfTime(stored))
+	return timePrefix + valuekey.OfTime(stored)
 }
-
-// isTimeTerm reports whether a term comes from timeTerm. Any other begins with the length of a name.
-func isTimeTerm(term string) bool { return term[0] == 0 }
 
 // nodeTime is what the index has of a node's time.
 type nodeTime struct {
