@@ -86,7 +86,7 @@ func TestARangeCostsItsOwnChunksAndAScanFewRequests(t *testing.T) {
 		"small reads": {func(s *stardust.Reader, to io.Writer) error {
 			_, err := io.Copy(struct{ io.Writer }{to}, io.NewSectionReader(s, 0, size))
 			return err
-		}, data, 30, size + 1<<20},
+		}, data, 20, size + 1<<20},
 	} {
 		db := openDB(t, cloneKeeping(t, store, KeepRead))
 		fetcher := mustFetch(t, db, store)

@@ -11,7 +11,8 @@ import (
 // the next one.
 //
 // A run is a sequence of calls of which each begins about where the last has ended. Each call announces to the upstream
-// its own range, and as many further bytes as its run has read since its first call.
+// its own range, and as many further bytes as its run has read since its first call. A run from the payload's
+// start is probably a scan, and announces twice that.
 
 const (
 	// runSlack is how far beyond a run's end a call may begin, since the reads of a mount overtake each other.
@@ -29,7 +30,7 @@ type readRun struct {
 // bytesAhead returns how many bytes after the run's end will probably be read.
 func (u *readRun) bytesAhead() int64 {
 	if u.start == 0 && u.end > u.firstEnd {
-		return max(u.end-u.firstEnd, minBytesAheadOfScan)
+		return max(2*(u.end-u.firstEnd), minBytesAheadOfScan)
 	}
 	return u.end - u.firstEnd
 }
@@ -55,10 +56,9 @@ func (r *Reader) expect(ctx context.Context, offset, length int64) {
 		*u = readRun{start: offset, firstEnd: end, announced: offset}
 	}
 	u.end = max(u.end, end)
-	// Announcing more only once half is used up keeps the requests large.
-	reach := func(parts int64) int64 { return min(u.end+u.bytesAhead()/parts, offset+most/parts, r.payload.Size) }
-	from, to := max(u.announced, offset), reach(1)
-	isDue := from < reach(2)
+	// Announcing more only once most is used up keeps the requests large.
+	from, to := max(u.announced, offset), min(u.end+u.bytesAhead(), offset+most, r.payload.Size)
+	isDue := from < min(u.end+u.bytesAhead()/4, offset+most/2, r.payload.Size)
 	if isDue {
 		u.announced = to
 	}

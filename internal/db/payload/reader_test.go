@@ -204,7 +204,8 @@ type slowFile struct {
 	open chan struct{}
 }
 
-func (s slowFile) ReportUse(int64) { <-s.open }
+func (slowFile) MaxHintBytes() int64 { return 0 }
+func (s slowFile) ReportUse(int64)   { <-s.open }
 
 func TestABurstOfFirstReadsQueuesAndKeepsWhatWasVerified(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
