@@ -74,19 +74,19 @@ func TestARangeCostsItsOwnChunksAndAScanFewRequests(t *testing.T) {
 		want        []byte
 		gets, bytes int64
 	}{
-		"a range": {readRange, data[from : from+length], 8, length + 4<<20},
+		"a range": {readRange, data[from : from+length], 3, length + 4<<20},
 		"a range by ReadAt": {func(s *stardust.Reader, to io.Writer) error {
 			_, err := io.CopyBuffer(struct{ io.Writer }{to}, io.NewSectionReader(s, from, length), make([]byte, length))
 			return err
-		}, data[from : from+length], 8, length + 4<<20},
+		}, data[from : from+length], 3, length + 4<<20},
 		"a copy": {func(s *stardust.Reader, to io.Writer) error {
 			_, err := s.WriteTo(to)
 			return err
-		}, data, 8, size + 1<<20},
+		}, data, 6, size + 1<<20},
 		"small reads": {func(s *stardust.Reader, to io.Writer) error {
 			_, err := io.Copy(struct{ io.Writer }{to}, io.NewSectionReader(s, 0, size))
 			return err
-		}, data, 20, size + 1<<20},
+		}, data, 11, size + 1<<20},
 	} {
 		db := openDB(t, cloneKeeping(t, store, KeepRead))
 		fetcher := mustFetch(t, db, store)

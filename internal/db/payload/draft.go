@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"io"
+	"slices"
 	"sort"
 	"sync"
 	"sync/atomic"
@@ -243,7 +244,7 @@ func (d *Draft) publish(tx *catalog.Tx) error {
 		}
 	}
 	rows := make([]int64, len(d.chunks))
-	for i := range d.chunks {
+	for _, i := range d.inPayloadOrder() {
 		row, used, err := d.chunks[i].publish(tx, found, put)
 		if err != nil {
 			return err
@@ -264,6 +265,17 @@ func (d *Draft) publish(tx *catalog.Tx) error {
 			}
 		}
 	})
+}
+
+// inPayloadOrder returns the indexes of d.chunks, which are in the order in which parallel workers have come to them. A
+// pack has its chunks in the order of their rows, and a range of a payload should be one range of a pack.
+func (d *Draft) inPayloadOrder() []int {
+	indexes := make([]int, len(d.chunks))
+	for i := range indexes {
+		indexes[i] = i
+	}
+	slices.SortStableFunc(indexes, func(a, b int) int { return d.chunks[a].firstPosition - d.chunks[b].firstPosition })
+	return indexes
 }
 
 // publish adds or repairs the chunk's row. It returns the row id, and whether the row references the draft's own

@@ -145,7 +145,7 @@ func (s *Store) newChunks(drafts []*Draft) (chunks []NewChunk, owners []*Draft) 
 			continue
 		}
 		owners = append(owners, d)
-		for i := range d.chunks {
+		for _, i := range d.inPayloadOrder() {
 			c := &d.chunks[i]
 			if c.hasOwnRecord() && c.isNew && !seen[c.digest] {
 				seen[c.digest] = true
