@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -128,6 +129,24 @@ func TestALostAnswerIsReadBack(t *testing.T) {
 	}
 	if lost < 10 {
 		t.Errorf("%d answers were lost", lost)
+	}
+	mustEqual(t, db, mustClone(t, store))
+}
+
+func TestAPackWhoseAnswerWasLostIsNotSentAgain(t *testing.T) {
+	store, db := newStore(), newDB(t)
+	var sent atomic.Int64
+	put(t, db, "large", noise.Bytes(1, 1<<20))
+	faulty := storetest.Faulty(store, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
+		if op != storeop.Put || !strings.HasPrefix(path.String(), bucket.PackPrefix) {
+			return storetest.Fault{}
+		}
+		sent.Add(1)
+		return storetest.Fault{After: objectstore.Transient(errCut, 0)}
+	}})
+	mustPush(t, db, retry.New(faulty, nil))
+	if packs := len(objectsOf(t, store, bucket.PackPrefix)); sent.Load() != int64(packs) {
+		t.Errorf("%d packs were sent %d times", packs, sent.Load())
 	}
 	mustEqual(t, db, mustClone(t, store))
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
 	"github.com/stardustdb/stardust/internal/db/replica"
 	"github.com/stardustdb/stardust/internal/storage/digest"
+	"github.com/stardustdb/stardust/internal/store/retry"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -137,8 +138,9 @@ func (b *Bucket) PutPack(ctx context.Context, name bucketformat.PackName, data [
 func (b *Bucket) createPack(ctx context.Context, path objectstore.Path, body objectstore.Body) error {
 	// A driver may repeat a PUT that has succeeded, and a GC may delete the pack before our HEAD request. The pack
 	// then "already exists" but is not found, so it is sent again.
+	asksFirst := objectstore.WithExtension(objectstore.Extensions{}, retry.UnlessExists{}) // a HEAD is cheaper than the pack
 	for tries := 1; ; tries++ {
-		err := Create(ctx, b.Store, path, body)
+		_, err := b.Store.Put(ctx, path, body, &objectstore.PutOptions{Mode: objectstore.Create, Extensions: asksFirst})
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
