@@ -180,8 +180,8 @@ func (b *bench) rustRanges(theirs rustReader) error {
 		return err
 	}
 	b.figures.begin("µs for a ranged get", "our Go library, verified", "SlateDB's mirror")
-	// Their get returns new memory, so ours reads into new memory too.
-	read := func(p []byte, off int64) error { return b.get(ours)(make([]byte, len(p)), off) }
+	// Their allocator hands out the same memory again without clearing it, so ours reuses a buffer.
+	read := b.get(ours)
 	for _, c := range []struct {
 		what                   string
 		length, callers, count int

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/stardustdb/stardust/internal/testing/slatenode"
 	"github.com/stardustdb/stardust/objectstore"
@@ -35,22 +36,33 @@ func slateFills(b *bench) error {
 	}
 	defer other.close()
 	b.figures.begin("µs for a row", "with the crate", "SlateDB's mirror")
-	loads, _ := b.fillSteps(program, checking)
+	loads, _ := b.fillSteps(program, checking, "filled-")
 	if err := b.summarize("load 200 MB, a bucket like Amazon S3 or MinIO", 1.1, fillRows, loads...); err != nil {
 		return err
 	}
-	loads, warms := b.fillSteps(program, other)
+	loads, warms := b.fillSteps(program, other, "filled-")
 	if err := b.summarize("load 200 MB, any other bucket", 1.1, fillRows, loads...); err != nil {
 		return err
 	}
-	return b.summarize("warm a new node", 0.8, fillRows, warms...)
+	// The sidecar warms from its start, so that start cannot be left out. It is timed apart, with an empty database.
+	_, starts := b.fillSteps(program, other, "empty-")
+	took, err := turns(b.ctx, b.rounds, slices.Concat(warms, starts)...)
+	if err != nil {
+		return err
+	}
+	perRow := func(i int) float64 { return median(took[i].wall) * 1e6 / fillRows }
+	ours, theirs := perRow(0)-perRow(2), perRow(1)-perRow(3)
+	b.figures.line("start a node with an empty database", fmt.Sprintf("%.1f", perRow(2)), fmt.Sprintf("%.1f", perRow(3)))
+	b.figures.line("warm a new node, beyond that start", fmt.Sprintf("%.1f", ours), fmt.Sprintf("%.1f", theirs))
+	b.add(row{what: "warm a new node, time of SlateDB's mirror", ratio: ours / theirs, bar: 0.8, atMost: true})
+	return nil
 }
 
 // fillSteps returns the steps that load a database, and those that then warm a new node. Ours come first.
-func (b *bench) fillSteps(program string, upstream *slateUpstream) (loads, warms []step) {
+func (b *bench) fillSteps(program string, upstream *slateUpstream, prefix string) (loads, warms []step) {
 	for _, way := range []string{"crate", "own_mirror"} {
 		var node rustReader
-		root := "filled-" + way
+		root := prefix + way
 		start := func() (err error) {
 			node, err = b.startRust(program, upstream, way, root)
 			return err
