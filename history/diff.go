@@ -8,6 +8,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/internal/base/treepath"
+	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/history/reads"
 	"github.com/stardustdb/stardust/internal/nodes"
 )
@@ -70,7 +71,11 @@ type comparison struct {
 	before, after  stardust.Tree
 	removed, added []stardust.Entry
 	changed        []Difference
+	unread         []Difference // possible changes, whose attributes are not compared yet
 }
+
+// pairsPerRead is how many nodes share a read of their attributes, since beginning a read costs more than a node.
+const pairsPerRead = 128
 
 // compare records how two nodes differ. They have the same path, or are one node before and after a move.
 func (c *comparison) compare(old, now stardust.Entry) error {
@@ -78,43 +83,47 @@ func (c *comparison) compare(old, now stardust.Entry) error {
 	case was.Kind != is.Kind:
 		c.removed, c.added = append(c.removed, old), append(c.added, now)
 	case was.Digest != is.Digest:
-		names, err := c.differingNames(was.Entity, is.Entity)
-		c.changed = append(c.changed, Difference{Action: Changed, Before: new(old), After: new(now), Attributes: explicitNames(names)})
-		return err
+		c.unread = append(c.unread, Difference{Action: Changed, Before: new(old), After: new(now)})
 	case was.Revision != is.Revision, was.Entity != is.Entity:
-		names, err := c.differingAttributes(was.Entity, is.Entity)
-		if len(names) > 0 {
-			c.changed = append(c.changed, Difference{Action: Patched, Before: new(old), After: new(now), Attributes: names})
-		}
+		c.unread = append(c.unread, Difference{Action: Patched, Before: new(old), After: new(now)})
+	}
+	if len(c.unread) < pairsPerRead {
+		return nil
+	}
+	return c.readAttributes()
+}
+
+// readAttributes moves the unread pairs to c.changed, unless nothing but a modification time differs.
+func (c *comparison) readAttributes() error {
+	var old, now []int64
+	for _, d := range c.unread {
+		old, now = append(old, d.Before.Record.Entity), append(now, d.After.Record.Entity)
+	}
+	was, errOld := nodes.WrittenAttributes(c.before, old)
+	is, errNew := nodes.WrittenAttributes(c.after, now)
+	if err := cmp.Or(errOld, errNew); err != nil {
 		return err
 	}
+	for i, d := range c.unread {
+		d.Attributes = attributes.DifferingNames(was[i], is[i])
+		if d.Action == Changed {
+			d.Attributes = explicitNames(d.Attributes)
+		} else if isSameButForTime(was[i][AttributeFile], is[i][AttributeFile]) { // or every directory with a change in it would be listed
+			d.Attributes = slices.DeleteFunc(d.Attributes, func(name string) bool { return name == AttributeFile })
+		}
+		if d.Action == Changed || len(d.Attributes) > 0 {
+			c.changed = append(c.changed, d)
+		}
+	}
+	c.unread = c.unread[:0]
 	return nil
 }
 
-func (c *comparison) differingNames(old, now int64) ([]string, error) {
-	was, errOld := readWrittenAttributes(c.before, old)
-	is, errNew := readWrittenAttributes(c.after, now)
-	return attributes.DifferingNames(was, is), cmp.Or(errOld, errNew)
-}
-
-// differingAttributes is differingNames, but a modification time alone makes no difference.
-func (c *comparison) differingAttributes(old, now int64) ([]string, error) {
-	differing, err := c.differingNames(old, now)
-	if err != nil {
-		return nil, err
-	}
-	if slices.Contains(differing, AttributeFile) {
-		was, errOld := nodes.FileAttributes(c.before, old)
-		is, errNew := nodes.FileAttributes(c.after, now)
-		if err := cmp.Or(errOld, errNew); err != nil {
-			return nil, err
-		}
-		was.ModTime = is.ModTime // or every directory with a change in it would be listed
-		if reflect.DeepEqual(was, is) {
-			differing = slices.DeleteFunc(differing, func(name string) bool { return name == AttributeFile })
-		}
-	}
-	return differing, nil
+// isSameButForTime compares two values of AttributeFile, of which either may be nil.
+func isSameButForTime(a, b []byte) bool {
+	was, is := tree.DecodeFile(a), tree.DecodeFile(b)
+	was.MTime, was.Link, was.ParentMode = is.MTime, is.Link, is.ParentMode // the last two describe other nodes
+	return reflect.DeepEqual(was, is)
 }
 
 // pairMoves turns the removal and the addition of one entity into a move, and returns all differences in the order of
@@ -142,6 +151,9 @@ func (c *comparison) pairMoves() ([]Difference, error) {
 		if !wentWithDirectory {
 			pathChanges = append(pathChanges, Difference{Action: Moved, Before: old, After: now})
 		}
+	}
+	if err := c.readAttributes(); err != nil {
+		return nil, err
 	}
 	for _, old := range removed {
 		pathChanges = append(pathChanges, Difference{Action: Removed, Before: old})
