@@ -225,8 +225,8 @@ func writeAndCompact(t *testing.T, path string) {
 	}
 }
 
-// The goal is 300 bytes among 200,000 (docs/design/decisions/small-files.md). Among so few, the unused pages of the
-// last extent add up to 52.
+// The goal is 300 bytes among 200,000 (docs/design/decisions/small-files.md), and 35 for the indexes of sizes and times.
+// Among so few, the unused pages of the last extent add up to 52.
 func TestASmallFileTakesLittleSpace(t *testing.T) {
 	need.NoRace(t)
 	const files = 5000
@@ -243,7 +243,7 @@ func TestASmallFileTakesLittleSpace(t *testing.T) {
 		t.Fatal(err)
 	}
 	data, err := os.ReadFile(path)
-	if err != nil || len(data) > 352*files {
+	if err != nil || len(data) > 387*files {
 		t.Errorf("%d bytes a file, %v", len(data)/files, err)
 	}
 	if report, err := openAt(t, path, withObjects()).Check(t.Context(), nil); err != nil || report.Damaged > 0 || report.Nodes != files {
