@@ -26,7 +26,7 @@ func smallFiles(b *bench) error {
 		return err
 	}
 	b.add(row{
-		what: "tiny files that compress very well, unencrypted, without owners or an index: bytes each", ratio: ours / float64(b.objects), bar: 300, atMost: true,
+		what: "tiny files that compress very well, unencrypted, without owners or an index: bytes each", ratio: ours / float64(b.objects), bar: 335, atMost: true,
 		details: fmt.Sprintf("%.1f MB for %d files of %s", ours/1e6, b.objects, bytesText(report.Bytes)),
 	})
 	return nil

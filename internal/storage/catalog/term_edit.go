@@ -62,7 +62,6 @@ func (t *Tx) limitTermEdits() error {
 	if t.termEditCount < maxTermEdits {
 		return nil
 	}
-	t.hasWrittenTermsEarly = true
 	return t.writeTermEdits()
 }
 
@@ -93,6 +92,7 @@ func (t *Tx) unindexAll() error {
 }
 
 func (t *Tx) writeTermEdits() error {
+	defer func() { t.firstNewNode = 0 }()
 	if t.termEditCount == 0 {
 		return nil
 	}
@@ -138,7 +138,7 @@ func netEdits(edits []termEdit) []termEdit {
 func (t *Tx) editRun(term string, edits []termEdit, buffer *[]int64) (rest []termEdit, err error) {
 	run, next := (*buffer)[:0], int64(0) // next is the first entity of the following run, or 0
 	// New nodes come after every run. Few share their time with an earlier commit, so a backup need not look for one.
-	if !strings.HasPrefix(term, timePrefix) || !t.isNew(edits[0].entity) || t.hasWrittenTermsEarly {
+	if !strings.HasPrefix(term, timePrefix) || t.firstNewNode == 0 || edits[0].entity < t.firstNewNode {
 		run, next, err = t.runAround(run, []byte(term), edits)
 	}
 	if err != nil {

@@ -25,19 +25,31 @@ type nodeTime struct {
 	term   string
 }
 
-// indexedTime reads the time of a current node, before that changes. It returns the zero value in a file without the
-// indexes.
-func (t *Tx) indexedTime(n *Node) (at nodeTime, err error) {
-	if !t.hasIndexes {
+// indexedTime reads an entity's time, before that changes. revision is that of its node, or zero if it has none. Such an
+// entity has no term, but in a salvaged history it may have file metadata. The result is zero without the indexes.
+func (t *Tx) indexedTime(entity, revision int64) (at nodeTime, err error) {
+	if !t.hasIndexes || entity == Root {
 		return at, nil
 	}
 	var committed time.Time
-	at.stored, err = t.StoredTime(n.Entity)
-	if err == nil && at.stored.IsZero() {
-		committed, _, err = t.CommitTime(n.Revision)
+	at.stored, err = t.StoredTime(entity)
+	if err == nil && at.stored.IsZero() && revision != 0 {
+		committed, _, err = t.CommitTime(revision)
 	}
-	at.term = timeTerm(at.stored, committed)
+	if revision != 0 {
+		at.term = timeTerm(at.stored, committed)
+	}
 	return at, t.asIndexDamage(err) // without the indexes, the write need not read these rows
+}
+
+// expectNewNodes sets t.firstNewNode ahead of a large transaction, if the table of nodes agrees with the stored index.
+func (t *Tx) expectNewNodes(tr *Transaction) error {
+	if !t.hasIndexes || len(tr.Facts) < minFactsForLastIDQuery || t.termEditCount > 0 || t.detachedNodes != nil {
+		return nil
+	}
+	last, err := t.conn.queryInt(`SELECT max(entity) FROM node`)
+	t.firstNewNode = last + 1
+	return err
 }
 
 // indexTime notes that the term of a node's time changes. An empty term stands for no node.
@@ -63,7 +75,7 @@ func (t *Tx) unindexTime(entity int64) error {
 	if err != nil || revision == 0 {
 		return err
 	}
-	before, err := t.indexedTime(&Node{Entity: entity, Revision: revision})
+	before, err := t.indexedTime(entity, revision)
 	if err != nil {
 		return err
 	}
