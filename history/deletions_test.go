@@ -84,6 +84,9 @@ func (db *timed) play(steps string) {
 		case "forget":
 			_, err := db.Forget(db.t.Context(), &stardust.ForgetOptions{KeepLast: 1})
 			db.must(err)
+		case "bob-removes":
+			_, err := db.Tree().WithContext(stardust.WithAuthor(db.t.Context(), "bob")).DeleteAll([]string{argument}, nil)
+			db.must(err)
 		case "restore":
 			_, err := history.RestoreDeleted(db.t.Context(), db.DB, strings.Fields(argument), history.Scope{})
 			db.must(err)
@@ -128,6 +131,7 @@ func TestADirectoryComesBackWithWhatWasDeletedJustBeforeIt(t *testing.T) {
 		"beside other work":  {"rm d/a,put e 1,rm d/b,put e 2,rm d", "/d", whole + " e=2"},
 		"with new modes":     {"rm d/a,patch d {mode 1},patch d/b {mode 1},rm d/b,rm d", "/d", whole},
 		"one long before":    {"rm d/a,wait 2m,rm d/b,rm d/s,rm d", "/d /d/a", "d/b=1 d/s/t/c=1"},
+		"one by another":     {"bob-removes d/a,rm d", "/d /d/a", "d/b=1 d/s/t/c=1"},
 		"a directory before": {"rm d/s/t/c,rm d/s/t,wait 2m,rm d", "/d /d/s/t", "d/a=1 d/b=1"},
 		"one moved out":      {"rm d/a,mv d/b b,rm d", "/d", "b=1 d/a=1 d/s/t/c=1"},
 		"a write in between": {"rm d/a,put d/b 2,put d/n 1,rm d/b,rm d", "/d /d/a", "d/a=1 d/b=2 d/n=1 d/s/t/c=1"},

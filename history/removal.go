@@ -7,7 +7,7 @@ package history
 // their times decide:
 //
 //  1. Take the revisions that removed something beneath the directory, the latest first.
-//  2. Stop at the first pause of more than maxPause.
+//  2. Stop at the first pause of more than maxPause, and at the first revision of another author.
 //  3. Stop also at maxPause before the last write beneath the directory. Otherwise a directory in
 //     which files come and go all day would come back with all that it ever had.
 //
@@ -24,6 +24,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/history/reads"
 )
 
@@ -119,25 +120,30 @@ func removalsAndLastWrite(top *deletedNode) (removed []int64, written int64) {
 	return slices.Compact(removed), written
 }
 
-// revisionsOfLastDeletion returns the tail of some ascending revisions that counts as one deletion. The tail has no pause longer
-// than maxPause, and begins at most maxPause before the revision written.
+// revisionsOfLastDeletion returns the tail of some ascending revisions that counts as one deletion. The tail has one author and no
+// pause longer than maxPause, and begins at most maxPause before the revision written.
 func revisionsOfLastDeletion(db *stardust.DB, revisions []int64, written int64) ([]int64, error) {
 	lastWrite, err := reads.CommitTime(db, written)
 	if err != nil {
 		return nil, err
 	}
 	var following time.Time
+	var followingAuthor string
 	for i, revision := range slices.Backward(revisions) {
 		at, err := reads.CommitTime(db, revision)
 		if err != nil {
 			return nil, err
 		}
+		author, err := (*core.DB)(db).RevisionAuthor(revision)
+		if err != nil {
+			return nil, err
+		}
 		paused := following.Sub(at).Abs() > maxPause
 		inUse := revision < written && lastWrite.Sub(at).Abs() > maxPause
-		if i < len(revisions)-1 && (paused || inUse) {
+		if i < len(revisions)-1 && (paused || inUse || author != followingAuthor) {
 			return revisions[i+1:], nil
 		}
-		following = at
+		following, followingAuthor = at, author
 	}
 	return revisions, nil
 }
