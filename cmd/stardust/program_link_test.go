@@ -59,6 +59,9 @@ func TestALinkOpensOnlyItsOwnDatabase(t *testing.T) {
 	if code != ui.ExitUsage || !strings.Contains(said, "public.db") || !strings.Contains(said, "private.db") {
 		t.Errorf("share without --database: exit code %d, %s", code, said)
 	}
+	if code, _, said := stardustCommand(t, public.dir, "share", "accounts", "/docs", "--database", "public"); code != ui.ExitUsage {
+		t.Errorf("share with a name that no server has: exit code %d, %s", code, said)
+	}
 	byAPI := owner.post(201, "/v1/shares", `{"path": "docs"}`).find(`"path":"(.*?)"`)
 	for _, link := range []string{early, byAPI, public.share("/docs --database public.db")} {
 		private.nobody().want(404, "GET "+link+"v1/files/a", "")

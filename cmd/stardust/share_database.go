@@ -23,7 +23,7 @@ func databasePlace(database string) string {
 }
 
 // chooseDatabase returns the database that a new link is for, among those that were served with its accounts.
-// wanted is the value of --database. The result has no ID if no server has listed that database yet.
+// wanted is the value of --database. The result has no ID if no server has listed any database yet.
 func chooseDatabase(served []accounts.Database, wanted string) (accounts.Database, error) {
 	matches := slices.DeleteFunc(slices.Clone(served), func(d accounts.Database) bool {
 		return d.Name != wanted && (wanted == "" || d.ID != wanted && d.File != databasePlace(wanted))
@@ -36,7 +36,7 @@ func chooseDatabase(served []accounts.Database, wanted string) (accounts.Databas
 		return matches[0], nil
 	case wanted == "" && len(served) > 0:
 		return accounts.Database{}, ui.Usagef("these accounts serve databases under their names, so give --database with the file of one: %s", listDatabases(served))
-	case strings.ContainsAny(wanted, `/\`) || isRegularFile(wanted):
+	case len(served) > 0 || strings.ContainsAny(wanted, `/\`) || isRegularFile(wanted):
 		return accounts.Database{}, ui.Usagef("--database: no server has served %s with these accounts; start its server first", ui.Quote(open.Redacted(wanted)))
 	}
 	return accounts.Database{Name: wanted}, nil
