@@ -51,9 +51,7 @@ func (s *Site) authenticate(w http.ResponseWriter, r *http.Request) (*grant.Gran
 			return g, c
 		}
 	}
-	// The page asks for the password itself; everything else gets the usual
-	// challenge.
-	if r.Header.Get("Sec-Fetch-Dest") != "empty" || strings.HasPrefix(r.URL.Path, s.prefix+davPath) {
+	if s.asksForBasic(r) {
 		w.Header().Set("WWW-Authenticate", `Basic realm="Stardust", charset="UTF-8"`)
 	} else if s.hasToken() {
 		w.Header().Set("WWW-Authenticate", `Bearer realm="Stardust"`) // tells the page to ask for no name
@@ -63,6 +61,14 @@ func (s *Site) authenticate(w http.ResponseWriter, r *http.Request) (*grant.Gran
 	}
 	s.refuseLogin(w, r, cmp.Or(err, errNoCredential))
 	return nil, nil
+}
+
+// asksForBasic reports whether a refused request gets the usual challenge. The page asks for the password itself, also when
+// one of its pictures is refused, and a password would not count beside its cookie.
+func (s *Site) asksForBasic(r *http.Request) bool {
+	destination := r.Header.Get("Sec-Fetch-Dest")
+	isOfPage := destination != "" && destination != "document" && !strings.HasPrefix(r.URL.Path, s.prefix+davPath)
+	return !isOfPage && s.sessionID(r) == ""
 }
 
 // Why a request is not authenticated.
@@ -89,11 +95,12 @@ func (s *Site) credential(r *http.Request, now time.Time) (credential, error) {
 		return fullAccess, nil
 	}
 	header := r.Header.Get("Authorization")
-	if header == "" {
-		return s.sessions.find(r), nil
-	}
 	// WebDAV clients know only passwords, and may send a token as one.
 	name, secret, basic := r.BasicAuth()
+	// A browser keeps sending a password that it was once given, so the page's cookie overrides that, also once its session has ended.
+	if id := s.sessionID(r); header == "" || basic && id != "" {
+		return s.sessions.find(id), nil
+	}
 	if bearer, ok := strings.CutPrefix(header, "Bearer "); ok {
 		secret = bearer
 	}

@@ -108,6 +108,9 @@ func NewServer(sites []*Site, options *ServerOptions) *Server {
 	s.gate.SmallBody = spool.BlockSize
 	s.requests = make(chan struct{}, o.MaxRequests)
 	s.proxied = newQuota(o.MaxConnections)
+	for i, site := range sites {
+		site.neighbors = slices.Concat(sites[:i], sites[i+1:])
+	}
 	s.open = slices.ContainsFunc(sites, (*Site).isOpen)
 	return s
 }

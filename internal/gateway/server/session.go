@@ -2,6 +2,7 @@ package server
 
 import (
 	"crypto/rand"
+	"encoding/hex"
 	"net"
 	"net/http"
 	"strconv"
@@ -17,15 +18,31 @@ const (
 	maxSessions = 10_000
 )
 
-// cookieName returns the name of the session's cookie. Browsers share cookies among the ports of a host, so
-// with one name, a login at one server would end the session at another.
-func cookieName(r *http.Request) string {
-	const name = "stardust_session"
+// loggedOut is the value of the cookie after a logout. A browser cannot be told to forget a password that it was given for
+// Basic authentication, so the cookie says that this password no longer counts. Both last until the browser is closed.
+const loggedOut = "none"
+
+// cookieName returns the name of the session's cookie. Browsers share cookies among the ports of a host, and the sites of a
+// server get each other's. With one name, a login at one would end the session at another.
+func (s *Site) cookieName(r *http.Request) string {
+	name := "stardust_session"
 	_, port, _ := net.SplitHostPort(r.Host)
-	if _, err := strconv.ParseUint(port, 10, 16); err != nil {
-		return name
+	if _, err := strconv.ParseUint(port, 10, 16); err == nil {
+		name += "_" + port
 	}
-	return name + "_" + port
+	if s.prefix != "" {
+		name += "_" + hex.EncodeToString([]byte(s.prefix))
+	}
+	return name
+}
+
+// sessionID returns the value of a request's cookie, which is empty if it has none.
+func (s *Site) sessionID(r *http.Request) string {
+	cookie, err := r.Cookie(s.cookieName(r))
+	if err != nil {
+		return ""
+	}
+	return cookie.Value
 }
 
 // session is somebody who is logged in.
@@ -57,15 +74,11 @@ func (s *sessions) start(user credential, now time.Time) string {
 	return id
 }
 
-// find returns the credential of a request's cookie, nil if it has none.
-func (s *sessions) find(r *http.Request) credential {
-	cookie, err := r.Cookie(cookieName(r))
-	if err != nil {
-		return nil
-	}
+// find returns the credential of a session. It grants nothing if there is no such session.
+func (s *sessions) find(id string) credential {
 	return func(now time.Time) *grant.Grant {
 		s.mu.Lock()
-		one, ok := s.byID[cookie.Value]
+		one, ok := s.byID[id]
 		s.mu.Unlock()
 		if !ok || now.After(one.expires) {
 			return nil
@@ -74,12 +87,10 @@ func (s *sessions) find(r *http.Request) credential {
 	}
 }
 
-func (s *sessions) end(r *http.Request) {
-	if cookie, err := r.Cookie(cookieName(r)); err == nil {
-		s.mu.Lock()
-		delete(s.byID, cookie.Value)
-		s.mu.Unlock()
-	}
+func (s *sessions) end(id string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.byID, id)
 }
 
 // serveSession hands a request about its session to the API, which calls logIn or logOut.
@@ -119,14 +130,18 @@ func (s *Site) startSession(w http.ResponseWriter, r *http.Request, user credent
 }
 
 func (s *Site) logOut(w http.ResponseWriter, r *http.Request) {
-	s.sessions.end(r)
-	s.setCookie(w, r, "", -1)
+	for _, site := range append([]*Site{s}, s.neighbors...) {
+		site.sessions.end(site.sessionID(r))
+		site.setCookie(w, r, loggedOut, 0)
+	}
 	w.WriteHeader(http.StatusNoContent)
 }
 
+// setCookie sets the cookie for the whole server, so that a logout at another site learns the session's ID. With zero seconds,
+// the cookie lasts until the browser is closed.
 func (s *Site) setCookie(w http.ResponseWriter, r *http.Request, value string, seconds int) {
 	http.SetCookie(w, &http.Cookie{
-		Name: cookieName(r), Value: value, MaxAge: seconds, Path: s.prefix + "/",
+		Name: s.cookieName(r), Value: value, MaxAge: seconds, Path: s.base + "/",
 		HttpOnly: true, Secure: s.options.Secure || forwardedTLS(r), SameSite: http.SameSiteStrictMode,
 	})
 }
