@@ -242,6 +242,12 @@ export class Stardust {
   /** Removes files and directories with everything in them, in one commit, and returns its revision. */
   async removeAll(paths: string[]): Promise<number> { return revisionOf(await this.#send('v1/remove', { paths, recursive: true })); }
 
+  /** Returns the present paths of what had some paths at a revision. What is not known to have moved keeps its path. */
+  async locate(paths: string[], seen: number): Promise<string[]> { return (await this.#send('v1/locate', { paths, seen })).json() as Promise<string[]>; }
+
+  /** Reads texts that a person has typed, such as 31.12.2026, as the values of attributes. It changes nothing. */
+  async values(texts: string[], zone = ''): Promise<Schemas['TypedValue'][]> { return (await this.#send('v1/values', { texts, zone })).json() as Promise<Schemas['TypedValue'][]>; }
+
   /** Counts the files that a removal, a move or a copy of some paths would take. It changes nothing. */
   async tally(paths: string[], at = 0): Promise<Schemas['Tally']> { return (await this.#send('v1/tally', { paths, at })).json() as Promise<Schemas['Tally']>; }
 

@@ -293,7 +293,7 @@ export interface paths {
         get: operations["file-read"];
         /**
          * Write a file whole.
-         * @description The file becomes what the body is once all of it has arrived, in one commit; a body that is cut short changes nothing. Missing directories are made. If-Match names the digest to replace, If-None-Match: * demands that there is no such file, and Content-Digest: sha-256=:BASE64: what the body must be. Stardust-Modified is the file's modification time, in RFC 3339.
+         * @description The file becomes what the body is once all of it has arrived, in one commit; a body that is cut short changes nothing. Missing directories are made. If-Match names the digest to replace, If-None-Match: * demands that there is no such file, and Content-Digest: sha-256=:BASE64: what the body must be. Stardust-Modified is the file's modification time, in RFC 3339. With a revision in Stardust-Seen, the path's directories are those of that revision, and the file goes to where they have been moved since.
          */
         put: operations["file-write"];
         post?: never;
@@ -398,6 +398,26 @@ export interface paths {
         get: operations["listing"];
         put?: never;
         post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/locate": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Say where the files and directories of an earlier revision are now.
+         * @description The answer has a path with a leading slash for each. That is the given path unless the node is known to have moved to a place that the account may see. It changes nothing, but is for accounts that may write.
+         */
+        post: operations["locate"];
         delete?: never;
         options?: never;
         head?: never;
@@ -1013,7 +1033,7 @@ export interface paths {
         put?: never;
         /**
          * Begin an upload that can be resumed, by the tus protocol 1.0.
-         * @description Upload-Length is the file's size, and Upload-Metadata has its path in the tree: "path BASE64", or filename instead; stardust-modified and stardust-attributes are as in file-write. If-Match, If-None-Match and Content-Digest hold when the upload ends, and mean what they do in file-write. The answer's Location is the upload. Its bytes wait beside the database; when the last has come the file is written in one commit, and until then that byte does not count.
+         * @description Upload-Length is the file's size, and Upload-Metadata has its path in the tree: "path BASE64", or filename instead; stardust-modified, stardust-seen and stardust-attributes are as in file-write. If-Match, If-None-Match and Content-Digest hold when the upload ends, and mean what they do in file-write. The answer's Location is the upload. Its bytes wait beside the database; when the last has come the file is written in one commit, and until then that byte does not count.
          */
         post: operations["upload-create"];
         delete?: never;
@@ -1043,6 +1063,26 @@ export interface paths {
          * @description Bytes that arrive count even when the connection breaks. With the last, the file is written, and the answer has its ETag and Stardust-Revision.
          */
         patch: operations["upload-append"];
+        trace?: never;
+    };
+    "/v1/values": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Read what a person has typed as the values of attributes.
+         * @description It changes nothing, but is for accounts that may write. docs/reference/attributes.md has the rules.
+         */
+        post: operations["values"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
         trace?: never;
     };
 }
@@ -1134,6 +1174,8 @@ export interface components {
         Conditions: {
             /** @description The attributes that where tests. */
             attributes: string[];
+            /** @description A condition for each thing that where asks to leave out, such as labels=keep for labels!=keep. */
+            exclusions?: string[];
             /**
              * @description With asWords, conditions find only files.
              * @enum {string}
@@ -1183,6 +1225,8 @@ export interface components {
              * @description Copy it as it was at this revision, for example to restore it. 0 means now.
              */
             at?: number;
+            /** @description With replace, remove the attributes that the source lacks. A directory that is copied to its own path also loses the nodes that were added. */
+            exact?: boolean;
             /** @description The path of a file or directory. */
             from: string;
             /** @description Overwrite an existing file, or merge into an existing directory, instead of refusing. What the source lacks stays. */
@@ -1496,6 +1540,15 @@ export interface components {
              * @description The revision of the database that this shows; pass it as at for other parts.
              */
             revision: number;
+        };
+        LocateRequest: {
+            /** @description The paths of files and directories. */
+            paths: string[] | null;
+            /**
+             * Format: int64
+             * @description The revision in which they had those paths.
+             */
+            seen: number;
         };
         LoggedMerge: {
             source: string;
@@ -1874,6 +1927,12 @@ export interface components {
              */
             time: string;
         };
+        TypedValue: {
+            /** @description The value to store, as JSON, so that a number keeps all its digits. */
+            json?: string;
+            /** @description Why the text is refused. It continues a sentence that begins with the text. */
+            problem?: string;
+        };
         UndoRequest: {
             /** @description Take back only what it did at and beneath this path. */
             path?: string;
@@ -1931,6 +1990,12 @@ export interface components {
              * @description The revision that the node must still have; 0 skips the check.
              */
             expectedRevision: number;
+        };
+        ValuesRequest: {
+            /** @description Each is one value of an attribute, such as 31.12.2026 or 1.250,50. */
+            texts: string[] | null;
+            /** @description The time zone of typed times, such as Europe/Berlin; the default is the server's. */
+            zone?: string;
         };
         Version: {
             /** @description The user or token that committed the revision in since. */
@@ -2300,7 +2365,7 @@ export interface operations {
                 at?: number | string;
                 /** @description The time zone of typed conditions, such as Europe/Berlin; the default is the server's. */
                 zone?: string;
-                /** @description Treat accents as the page does: words and suggestions ignore them, and = and != in a typed condition accept an accent whether it is composed or decomposed. */
+                /** @description Read the search as the page does: words and suggestions ignore accents, an unquoted value in a typed condition ignores case and accents, and a number such as 1.250 is ambiguous. */
                 looseAccents?: boolean;
                 /** @description What a person has typed. */
                 text?: string;
@@ -2412,7 +2477,7 @@ export interface operations {
                 at?: number | string;
                 /** @description The time zone of typed conditions, such as Europe/Berlin; the default is the server's. */
                 zone?: string;
-                /** @description Treat accents as the page does: words and suggestions ignore them, and = and != in a typed condition accept an accent whether it is composed or decomposed. */
+                /** @description Read the search as the page does: words and suggestions ignore accents, an unquoted value in a typed condition ignores case and accents, and a number such as 1.250 is ambiguous. */
                 looseAccents?: boolean;
                 /** @description A part of the name, or a pattern with * or ? for all of it, such as *.jpg. Upper and lower case are the same, as are composed and decomposed accents. */
                 name?: string;
@@ -2543,7 +2608,7 @@ export interface operations {
                 at?: number | string;
                 /** @description The time zone of typed conditions, such as Europe/Berlin; the default is the server's. */
                 zone?: string;
-                /** @description Treat accents as the page does: words and suggestions ignore them, and = and != in a typed condition accept an accent whether it is composed or decomposed. */
+                /** @description Read the search as the page does: words and suggestions ignore accents, an unquoted value in a typed condition ignores case and accents, and a number such as 1.250 is ambiguous. */
                 looseAccents?: boolean;
                 /** @description A part of the name, or a pattern with * or ? for all of it, such as *.jpg. Upper and lower case are the same, as are composed and decomposed accents. */
                 name?: string;
@@ -2679,6 +2744,7 @@ export interface operations {
                 "If-None-Match"?: string;
                 "Content-Digest"?: string;
                 "Stardust-Modified"?: string;
+                "Stardust-Seen"?: string;
             };
             path: {
                 /** @description Names separated by slashes; empty for the root directory. */
@@ -2936,6 +3002,41 @@ export interface operations {
                 content: {
                     "application/dust": components["schemas"]["Listing"];
                     "application/json": components["schemas"]["Listing"];
+                };
+            };
+            /** @description An error */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    locate: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["LocateRequest"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    /** @description The revision that the request made, or the last of its run; 0 if it made none. */
+                    "Stardust-Commit"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": string[];
                 };
             };
             /** @description An error */
@@ -3811,7 +3912,7 @@ export interface operations {
                 at?: number | string;
                 /** @description The time zone of typed conditions, such as Europe/Berlin; the default is the server's. */
                 zone?: string;
-                /** @description Treat accents as the page does: words and suggestions ignore them, and = and != in a typed condition accept an accent whether it is composed or decomposed. */
+                /** @description Read the search as the page does: words and suggestions ignore accents, an unquoted value in a typed condition ignores case and accents, and a number such as 1.250 is ambiguous. */
                 looseAccents?: boolean;
                 /** @description A part of the name, or a pattern with * or ? for all of it, such as *.jpg. Upper and lower case are the same, as are composed and decomposed accents. */
                 name?: string;
@@ -4065,7 +4166,7 @@ export interface operations {
                 at?: number | string;
                 /** @description The time zone of typed conditions, such as Europe/Berlin; the default is the server's. */
                 zone?: string;
-                /** @description Treat accents as the page does: words and suggestions ignore them, and = and != in a typed condition accept an accent whether it is composed or decomposed. */
+                /** @description Read the search as the page does: words and suggestions ignore accents, an unquoted value in a typed condition ignores case and accents, and a number such as 1.250 is ambiguous. */
                 looseAccents?: boolean;
                 /** @description What a person has typed. */
                 text?: string;
@@ -4410,6 +4511,41 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content?: never;
+            };
+            /** @description An error */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    values: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["ValuesRequest"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    /** @description The revision that the request made, or the last of its run; 0 if it made none. */
+                    "Stardust-Commit"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["TypedValue"][];
+                };
             };
             /** @description An error */
             default: {

@@ -10,7 +10,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/stardustdb/stardust/internal/base/dust"
-	"github.com/stardustdb/stardust/internal/base/parse"
 	"github.com/stardustdb/stardust/internal/db/tree"
 )
 
@@ -120,30 +119,21 @@ func parsePairs(text string, zone *time.Location) (members []dust.Member, _ erro
 
 // assignedValue returns the value that a comparison gives its name. Scripts write JSON, so 2.718 is never thousands.
 func (c *typedComparison) assignedValue(zone *time.Location) (dust.Value, error) {
-	asJSON, errJSON := dust.Parse([]byte(c.value), dust.JSON)
-	text, isQuoted := withoutQuotes(c.value)
 	name := tree.Quote(c.name)
 	const orQuote = "put double quotes around it if you mean the text"
+	_, isQuoted := withoutQuotes(c.value)
+	isBare := !isQuoted && !json.Valid([]byte(c.value))
 	switch {
 	case c.sign != "=" || c.followsOr:
 		return dust.Value{}, invalid(`%s: an attribute is set with NAME=VALUE; put double quotes around a value that contains "or", < or >`, name)
 	case c.value == "" && c.adjoinsNext && c.hasSpaceBeforeSign: // as in "query = a=b"
 		return dust.Value{}, invalid(`the value of %s is empty, or contains "="; write it in double quotes`, name)
-	case errJSON == nil:
-		return asJSON, nil
-	case isQuoted:
-		return dust.NewString(text), nil
-	case strings.IndexAny(text, `"[{`) == 0:
-		return dust.Value{}, invalid("the value of %s is not JSON: %v; %s", name, errJSON, orQuote)
-	case slices.Contains(strings.Fields(text), "#") && text != "#":
+	case isBare && slices.Contains(strings.Fields(c.value), "#") && c.value != "#":
 		return dust.Value{}, invalid("the value of %s may end with a comment, which needs a line of its own; %s", name, orQuote)
 	}
-	stored, kind, err := parse.Value(text, zone)
+	value, err := readValue(c.value, zone)
 	if err != nil {
-		return dust.Value{}, invalid("the value %s of %s %v; %s", tree.Quote(text), name, err, orQuote)
+		return dust.Value{}, invalid("the value %s of %s %v; %s", tree.Quote(c.value), name, err, orQuote)
 	}
-	if kind == parse.KindNumber {
-		return dust.Parse([]byte(stored), dust.JSON)
-	}
-	return dust.NewString(stored), nil
+	return value, nil
 }

@@ -36,6 +36,8 @@ type test struct {
 	times   *timeRange
 	numbers *numberRange
 	unclear unclearRule
+	// spellings, if not nil, also accepts texts whose case or accents differ.
+	spellings *spellings
 	// part, if not nil, accepts the texts that contain it. The test then accepts nothing else.
 	part      *spelling.Part
 	isNegated bool // the test passes if it otherwise would not

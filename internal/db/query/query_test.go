@@ -99,8 +99,12 @@ func FuzzTypedConditions(f *testing.F) {
 	f.Add(`"a b" ( owner = Ada Lovelace or not x<1) and c`, `"a"`)
 	f.Add(`due!=03/04/2026 && <9999`, `"9999-12-31"`)
 	f.Add(`(a=x or [1] and not b!=True 1<c<2 d=e,f&g=1 due<heute`, `["x", true]`)
+	f.Add(`a!=Zürich b=keep c<Moon d>1.250 e=INV-7`, `["ZU\u0308RICH", "Keep", "inv-7"]`)
 	f.Fuzz(func(t *testing.T, typed, value string) {
 		stored, _ := dust.Parse([]byte(value), dust.JSON)
+		if q := newOrRefused(t, dust.Value{}, Options{Where: []string{typed}, FrontEnd: FrontEndOptions{LooseAccents: true}}); q != nil {
+			checkIndexesAgree(t, &q.filter, stored)
+		}
 		q := newOrRefused(t, dust.Value{}, Options{Where: []string{typed}})
 		if q != nil {
 			checkIndexesAgree(t, &q.filter, stored)

@@ -172,7 +172,7 @@ func (c typedComparison) excludesUnknownWord(now time.Time, isMet func(condition
 	initial, _ := utf8.DecodeRuneInString(c.value)
 	_, errJSON := dust.Parse([]byte(c.value), dust.JSON)
 	_, _, errTime := parse.TimeSpan(c.value, now)
-	return c.sign == "!=" && unicode.IsLetter(initial) && errJSON != nil && errTime != nil && !isMet(c.conditionOfExactText())
+	return c.sign == "!=" && unicode.IsLetter(initial) && errJSON != nil && errTime != nil && !c.isStoredText(isMet)
 }
 
 // hasOneValue reports whether the several words of c's value belong together.
@@ -187,7 +187,17 @@ func (c typedComparison) hasOneValue(now time.Time, isMet func(condition string)
 	if len(words) == 2 && (isVagueTime(words[0]) || isTimeWord(words[0]) && leadingDigits(words[1]) > 0) {
 		return true
 	}
-	return isMet(c.conditionOfExactText()) || c.listsStoredValues(isMet)
+	// So is "1000 €" meant as an amount.
+	last, _ := utf8.DecodeLastRuneInString(c.value)
+	if unicode.Is(unicode.Sc, last) && leadingDigits(c.value) > 0 && len(words) == 2 && words[1] == string(last) {
+		return true
+	}
+	return c.isStoredText(isMet) || c.listsStoredValues(isMet)
+}
+
+// isStoredText reports whether a file has c's value as a text, in a spelling that the search would accept.
+func (c typedComparison) isStoredText(isMet func(condition string) bool) bool {
+	return isMet(c.conditionOfExactText()) || !strings.ContainsAny(c.value, signLetters) && isMet(c.name+"="+c.value)
 }
 
 // listsStoredValues reports whether c is like "labels!=keep, tax". The parser should refuse that list. As a plain word,

@@ -40,17 +40,22 @@ func comparisonsOf(condition string) (all []Comparison) {
 		document, _ := dust.Parse([]byte(condition), dust.DUST)
 		return comparisonsOfDocument(document)
 	}
-	whole, _ := cutName(condition, "")
-	parts, err := whole.split()
-	if err != nil { // the parser has taken all for one value
-		parts = []typedComparison{whole}
-	}
-	for _, c := range parts {
+	for _, c := range typedComparisonsOf(condition) {
 		name, _ := withoutQuotes(c.name)
 		sign := strings.TrimPrefix(c.sign, "!")
 		all = append(all, Comparison{name, sign, c.value, c.name + sign + " " + c.value})
 	}
 	return all
+}
+
+// typedComparisonsOf returns the parts of a valid typed condition.
+func typedComparisonsOf(condition string) []typedComparison {
+	whole, _ := cutName(condition, "")
+	parts, err := whole.split()
+	if err != nil { // the parser has taken all for one value
+		return []typedComparison{whole}
+	}
+	return parts
 }
 
 // comparisonsOfDocument returns the comparisons of a filter document for equality.

@@ -57,9 +57,12 @@ func passing(name string, t test) filter { return filter{conditions: []condition
 func having(name string) filter { return passing(name, test{acceptsAny: true}) }
 
 // equalTo returns the filter for the nodes whose attribute is a typed value, as text or as JSON.
-func equalTo(name, value string) filter {
-	text, _ := withoutQuotes(value)
+func (p *typedParser) equalTo(name, value string) filter {
+	text, isQuoted := withoutQuotes(value)
 	t := test{scalars: onlyText(text)}
+	if p.isForSearchBox() && !isQuoted {
+		t.spellings = (&typedComparison{sign: "=", value: text}).spellings()
+	}
 	literal, err := dust.Parse([]byte(value), dust.JSON)
 	if err == nil && valuekey.Scalars().Contains(tree.ValueKey(literal)) {
 		t.acceptKeys(valuekey.Only(tree.ValueKey(literal)))
@@ -178,7 +181,7 @@ func isPlainName(text string) bool {
 func (p *typedParser) suspectLastWord(c typedComparison) {
 	otherReading := having(c.name)
 	if c.sign == "=" { // without such a file, both readings find nothing
-		otherReading = equalTo(c.name, strings.TrimSpace(c.value[:len(c.value)-len(lastWord(c.value))]))
+		otherReading = p.equalTo(c.name, strings.TrimSpace(c.value[:len(c.value)-len(lastWord(c.value))]))
 	}
 	p.suspect(valueError(c, adviceOnSyntax), alibi(passing(c.name, test{scalars: onlyText(c.value)})), evidence(otherReading))
 }
@@ -237,7 +240,7 @@ func (p *typedParser) suspectFurtherComparison(c typedComparison, asRead test) {
 	}
 	clues := []clue{alibi(passing(c.name, asRead)), evidence(having(name))}
 	if name != c.name { // labels!=keep,labels!=tax is clear even if no file is kept
-		clues = append(clues, evidence(equalTo(c.name, value)))
+		clues = append(clues, evidence(p.equalTo(c.name, value)))
 	}
 	p.suspect(valueError(c, `join conditions by "and" or "or", with spaces around the word`), clues...)
 }
@@ -264,8 +267,8 @@ func (p *typedParser) suspectSeveralValues(c typedComparison, asRead test) {
 	clues := []clue{asWritten}
 	var stored []filter
 	for _, value := range values {
-		stored = append(stored, equalTo(c.name, value))
-		clues = append(clues, evidence(equalTo(c.name, value)))
+		stored = append(stored, p.equalTo(c.name, value))
+		clues = append(clues, evidence(p.equalTo(c.name, value)))
 	}
 	if c.sign == "=" {
 		clues = append(clues, ofItsKind)

@@ -14,11 +14,18 @@ import (
 // typed condition compares such a text by what it stands for. The indexes order texts by their bytes, so this file also
 // says in which ranges of keys those spellings lie.
 
-// readsTexts reports whether the test compares stored texts as times or numbers.
-func (t *test) readsTexts() bool { return t.times != nil || t.numbers != nil }
+// readsTexts reports whether the test compares stored texts as times, as numbers or in any spelling.
+func (t *test) readsTexts() bool { return t.times != nil || t.numbers != nil || t.spellings != nil }
 
-// read returns how many times or numbers a stored text can stand for, and how many of those the test accepts.
+// read returns how many times, numbers or words a stored text can stand for, and how many of those the test accepts.
 func (t *test) read(text string) (readings, accepted int) {
+	switch {
+	case t.spellings == nil:
+	case t.spellings.has(text):
+		return 1, 1
+	case t.spellings.isOrder:
+		return 1, 0
+	}
 	if t.times != nil {
 		for _, at := range parse.TimesIn(text, t.times.zone) {
 			readings++
@@ -75,6 +82,9 @@ func (p *typedParser) suspectUnclearTexts(c typedComparison, t test) {
 func (t *test) keysOfReadTexts() (keys []valuekey.Range) {
 	if t.numbers != nil {
 		keys = slices.Clone(t.numbers.texts)
+	}
+	if t.spellings != nil {
+		keys = append(keys, t.spellings.texts...)
 	}
 	if t.times == nil {
 		return keys

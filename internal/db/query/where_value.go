@@ -40,13 +40,19 @@ func (p *typedParser) convert(c typedComparison) (filter, error) {
 	json, errJSON := dust.Parse([]byte(c.value), dust.JSON)
 	text, isQuoted := withoutQuotes(c.value)
 	var t test
-	var err error
+	var err, unclearNumber error
+	if p.isForSearchBox() {
+		unclearNumber = checkThousands(c.value)
+	}
 	doubtsBefore := len(p.doubts)
 	switch {
 	case !isQuoted && strings.HasPrefix(c.value, `"`):
 		err = invalid("the value in double quotes: %v", errJSON)
 	case isQuoted:
 		t.scalars = c.keys(valuekey.OfText(text))
+	case unclearNumber != nil:
+		t.scalars = c.keys(valuekey.OfText(text))
+		p.doubtNumber(c, &t, unclearNumber)
 	case errJSON == nil && c.isEquality():
 		t, err = equalsAny(json, dust.NewString(text))
 		err = cmp.Or(err, p.countValues(countValues(json)))
@@ -66,7 +72,7 @@ func (p *typedParser) convert(c typedComparison) (filter, error) {
 	if p.acceptsBothSpellings && c.isEquality() && t.scalars.Contains(valuekey.OfText(text)) {
 		t.acceptKeys(slices.Concat(onlyText(norm.NFC.String(text)), onlyText(norm.NFD.String(text)))...)
 	}
-	if !isQuoted {
+	if !isQuoted && unclearNumber == nil {
 		t.numbers = cmp.Or(c.numbersAsText(), t.numbers)
 	}
 	year, errYear := time.ParseInLocation("2006", c.value, p.now.Location())
@@ -76,6 +82,10 @@ func (p *typedParser) convert(c typedComparison) (filter, error) {
 	if t.readsTexts() && len(p.doubts) == doubtsBefore {
 		t.unclear = takesUnclear
 		p.suspectUnclearTexts(c, t)
+	}
+	comparesWords := c.isEquality() || !t.readsTexts() && len(p.doubts) == doubtsBefore
+	if p.isForSearchBox() && !isQuoted && comparesWords {
+		t.spellings = c.spellings()
 	}
 	t.isNegated = c.sign == "!="
 	return passing(c.name, t), err
@@ -137,11 +147,7 @@ func (p *typedParser) testOfWords(c typedComparison) test {
 		return t
 	}
 	if unclearNumber != nil {
-		stored := test{scalars: valuekey.Set{valuekey.Numbers()}}
-		if isAmbiguous(unclearNumber) && !c.isEquality() { // the order of bytes would be wrong for either reading
-			stored.numbers, stored.unclear = numbersAmong(stored.scalars), takesUnclear
-		}
-		p.addDoubt(c, &t, stored, "numbers", unclearNumber)
+		p.doubtNumber(c, &t, unclearNumber)
 	}
 	if unclearTime != nil {
 		stored := test{times: allTimes(p.now.Location())}
@@ -154,6 +160,15 @@ func (p *typedParser) testOfWords(c typedComparison) test {
 		p.hasWordsAsBound = true
 	}
 	return t
+}
+
+// doubtNumber is addDoubt for a value that is unclear as a number.
+func (p *typedParser) doubtNumber(c typedComparison, t *test, cause error) {
+	stored := test{scalars: valuekey.Set{valuekey.Numbers()}}
+	if isAmbiguous(cause) && !c.isEquality() { // the order of bytes would be wrong for either reading
+		stored.numbers, stored.unclear = numbersAmong(stored.scalars), takesUnclear
+	}
+	p.addDoubt(c, t, stored, "numbers", cause)
 }
 
 // addNumber makes t accept numbers if the value is one, such as 9,5 or 03. unclear is not nil if the value is none,

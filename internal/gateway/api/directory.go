@@ -32,6 +32,7 @@ type CopyRequest struct {
 	At      int64  `json:"at,omitempty" minimum:"0" doc:"Copy it as it was at this revision, for example to restore it. 0 means now."`
 	To      string `json:"to" doc:"The path of the copy, in a directory that exists."`
 	Replace bool   `json:"replace,omitempty" doc:"Overwrite an existing file, or merge into an existing directory, instead of refusing. What the source lacks stays."`
+	Exact   bool   `json:"exact,omitempty" doc:"With replace, remove the attributes that the source lacks. A directory that is copied to its own path also loses the nodes that were added."`
 }
 
 type recordOutput struct{ Body Record }
@@ -167,7 +168,8 @@ func (h *Handler) copy(ctx context.Context, in *CopyRequest) (record stardust.Re
 	if err := checkDestination(ctx, h.currentTree(ctx), in.To); err != nil {
 		return record, err
 	}
-	report, err := history.Copy(ctx, h.db, stardust.Tree(past), g.Path(in.From), g.Path(in.To), &history.CopyOptions{Merge: in.Replace, Guard: accountGuard{g}})
+	options := &history.CopyOptions{Merge: in.Replace, Exact: in.Exact, Guard: accountGuard{g}}
+	report, err := history.Copy(ctx, h.db, stardust.Tree(past), g.Path(in.From), g.Path(in.To), options)
 	return report.Top, err
 }
 

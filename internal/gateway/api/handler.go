@@ -122,6 +122,8 @@ func New(db *stardust.DB, options *Options) *Handler {
 	h.addSearchRoutes()
 	h.addCountRoutes()
 	h.addTallyRoutes()
+	h.addLocateRoutes()
+	h.addValueRoutes()
 	h.addSearchBoxRoutes()
 	h.addPatchRoutes()
 	h.addInfoRoutes()

@@ -296,6 +296,8 @@ type Conditions struct {
 	Attributes, Missing []string
 	// Unmet are the comparisons of the other attributes that no file meets. One by != is given with the sign =.
 	Unmet []struct{ Attribute, Sign, Value string }
+	// Exclusions has a condition for each thing that Where asks to leave out.
+	Exclusions []string
 	// Revision is the revision in which the readings were tried.
 	Revision int64
 }

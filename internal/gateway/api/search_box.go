@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -34,6 +35,7 @@ type conditions struct {
 	Attributes []string     `json:"attributes" nullable:"false" doc:"The attributes that where tests."`
 	Missing    []string     `json:"missing,omitempty" nullable:"false" doc:"Those of the attributes that no file beneath the path has; only with asWords."`
 	Unmet      []comparison `json:"unmet,omitempty" nullable:"false" doc:"The comparisons of the other attributes that no file beneath the path meets; only with asWords."`
+	Exclusions []string     `json:"exclusions,omitempty" nullable:"false" doc:"A condition for each thing that where asks to leave out, such as labels=keep for labels!=keep."`
 	Revision   int64        `json:"revision" doc:"The revision of the database in which the readings were tried."`
 }
 
@@ -92,7 +94,7 @@ func readConditions(r *http.Request, q *queryRequest) (*conditions, error) {
 	}
 	return &conditions{
 		Where: append([]string{}, reading.Where...), Name: reading.NamePart, Words: reading.Words, Kind: options.Kind,
-		Attributes: append([]string{}, names...), Missing: reading.Missing, Unmet: unmet, Revision: q.revision,
+		Attributes: append([]string{}, names...), Missing: reading.Missing, Unmet: unmet, Exclusions: reading.Exclusions(), Revision: q.revision,
 	}, nil
 }
 
@@ -192,11 +194,28 @@ func (b searchBox) complete(ctx context.Context, c *query.Completion) ([]suggest
 		if len(shown) > maxSuggestedBytes {
 			continue
 		}
-		var literal strings.Builder
-		encoder := json.NewEncoder(&literal)
-		encoder.SetEscapeHTML(false) // a person reads the text
-		_ = encoder.Encode(f.Value)  // a facet's value always has a JSON form
-		found = append(found, suggestion{c.Head + strings.TrimSpace(literal.String()), c.Attribute, shown, f.Count})
+		found = append(found, suggestion{c.Head + b.typedForm(f.Value, c), c.Attribute, shown, f.Count})
 	}
 	return found, err
+}
+
+// plainWords matches a text that means itself without quotes.
+var plainWords = regexp.MustCompile(`^\pL[\pL\pM]*( \pL[\pL\pM]*)*$`)
+
+// typedForm returns what to type for a value that finishes a comparison.
+func (b searchBox) typedForm(value any, c *query.Completion) string {
+	isLoose := b.options.FrontEnd.LooseAccents
+	text, isText := value.(string)
+	excludes := strings.HasSuffix(strings.TrimSpace(c.Head), "!=")
+	if isLoose && isText && excludes && plainWords.MatchString(text) && text != "null" {
+		return text // with quotes, the search would find the files that have another spelling
+	}
+	var literal strings.Builder
+	encoder := json.NewEncoder(&literal)
+	encoder.SetEscapeHTML(false) // a person reads the text
+	_ = encoder.Encode(value)    // a facet's value always has a JSON form
+	if isLoose {
+		return query.ClearNumber(strings.TrimSpace(literal.String()))
+	}
+	return strings.TrimSpace(literal.String())
 }

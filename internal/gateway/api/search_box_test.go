@@ -151,6 +151,69 @@ func TestThePagesBoxIgnoresAccentsAndProgramsDoNot(t *testing.T) {
 	check()
 }
 
+func TestThePagesBoxReadsAValueAsAPersonMeansIt(t *testing.T) {
+	db := openDB(t)
+	putWithAttributes(t, db, "a", `labels [Keep] owner "Ada Lovelace" amount 5.99 paid true id "INV-2026-0001é" version "1.250"`)
+	putWithAttributes(t, db, "b", `labels [keep tax] owner "Émile" amount 1250 paid false id "inv-2026-0002"`)
+	putWithAttributes(t, db, "c", `labels [keeper] owner "ЖАННА" amount 1.375`)
+	base := serve(t, api.New(db, nil), &grant.Grant{})
+	check := func() {
+		for text, want := range map[string]string{
+			`labels!=keep`: "/c", `labels=KEEP`: "/a /b", `labels=kéep`: "/a /b", `labels="keep"`: "/b", `labels!='Keep'`: "/b /c",
+			`owner!=ada lovelace`: "/b /c", `owner=emile`: "/b", `owner=жанна`: "/c", `id=inv-2026-0001E`: "/a", `paid=True`: "/a",
+			`owner<b`: "/a", `owner>=e and owner<F`: "/b", `version=1.250`: "/a", `amount=1.3750`: "/c", `amount>1000`: "/b",
+		} {
+			if got := searchAsThePage(t, base, text); got != want {
+				t.Errorf("%s finds %s; want %s", text, got, want)
+			}
+		}
+	}
+	check()
+	for text, says := range map[string]string{
+		`amount>1.000`: "could mean 1 or 1000", `amount!=-1.375`: "could mean -1.3750 or -1375", `amount>1000 €`: "is not a plain number",
+		`labels!=KEEP, TAX`: "repeat the name",
+	} {
+		if got := searchAsThePage(t, base, text); !strings.Contains(got, says) {
+			t.Errorf("%s: %s; want a refusal with %q", text, got, says)
+		}
+	}
+	for route, want := range map[string]string{
+		`count/?where=labels=KEEP`: `"count":0,`, `count/?where=amount>1.000`: `"count":3,`, // a program's search
+		`suggestions/?looseAccents=true&text=labels!=ta`: `"text":"labels!=tax"`, `suggestions/?looseAccents=true&text=amount=375`: `"text":"amount=1.3750"`,
+		`conditions/?asWords=true&text=labels!=keep owner=ada or id=null`:      `"exclusions":["labels=keep","id!=null"]`,
+		`conditions/?asWords=true&text={"$or":[{"labels":{"$nin":["keep"]}}]}`: `"exclusions":["{\"labels\":{\"$in\":[\"keep\"]}}"]`,
+	} {
+		expectAnswer(t, base, route, http.StatusOK, want)
+	}
+
+	nodes := make([]stardust.NewNode, 2000) // among which a search uses the index
+	for i := range nodes {
+		nodes[i].Name = fmt.Sprint(i)
+	}
+	_, err := db.Tree().Create(nodes...)
+	kit.Must(t, err)
+	check()
+}
+
+func TestAFieldIsReadByItsTextAlone(t *testing.T) {
+	base := serve(t, api.New(openDB(t), nil), &grant.Grant{Write: true})
+	for text, want := range map[string]string{
+		`1.250,50`: `1250.5`, ` 12.50 `: `12.50`, `9007199254740993`: `9007199254740993`, `01067`: `"01067"`, `"42"`: `"42"`, `“42”`: `"42"`,
+		`31.12.2026`: `"2026-12-31"`, `12/14/2026`: `"2026-12-14"`, `02 Jul 2026 09:15:00`: `"2026-07-02T07:15:00.000Z"`,
+		`True`: `true`, `null`: `"null"`, `soon`: `"soon"`, ``: `""`, `{"a": 1}`: `{"a":1}`,
+		`1.250`: "could mean 1.25 or 1250", `03/04/2026`: "could mean", `{"a": 1`: "is not JSON",
+	} {
+		request, err := json.Marshal(map[string]any{"texts": []string{text}, "zone": "Europe/Berlin"})
+		kit.Must(t, err)
+		_, body := do(t, http.MethodPost, base+"/v1/values", string(request), "Content-Type", "application/json")
+		var values []struct{ JSON, Problem string }
+		kit.Must(t, json.Unmarshal([]byte(body), &values))
+		if values[0].JSON != want && !strings.HasPrefix(values[0].Problem, want) {
+			t.Errorf("%s is read as %+v; want %s", text, values[0], want)
+		}
+	}
+}
+
 func TestTheBoxNamesEachComparisonThatNoFileMeets(t *testing.T) {
 	db := openDB(t)
 	putWithAttributes(t, db, "home/here/a", `labels [keep] pages "12" paid true due "2026-05-01"`)
