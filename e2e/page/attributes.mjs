@@ -27,7 +27,7 @@ await withPage(async ({ address, page, row, button, said, put, send, shoot }) =>
   await button('Remove year').click();
   await page.locator('#dialog').getByLabel('Name', { exact: true }).last().fill('owner');
   await page.getByLabel('Value', { exact: true }).fill('["paid", 18014398509481985]');
-  await button('Save', '#dialog').click();
+  await button('Save', '#dialog').press('Enter');
   await page.getByText('“owner” is there twice.').waitFor();
   await shoot('editing');
   await page.locator('#dialog').getByLabel('Name', { exact: true }).last().fill('labels');
@@ -43,7 +43,7 @@ await withPage(async ({ address, page, row, button, said, put, send, shoot }) =>
   await button('Edit attributes').click();
   await send('PATCH', 'v1/attributes/library/a.txt', '{"owner": "bob"}', { 'Content-Type': 'application/json' });
   await page.getByLabel('Value of owner').fill('mallory');
-  await button('Save', '#dialog').click();
+  await button('Save', '#dialog').press('Enter');
   await page.locator('#dialog').getByRole('alert').getByText(/./).waitFor();
   check("somebody else's edit is not overwritten", (await stored('library/a.txt')).includes('bob'));
   await button('Cancel', '#dialog').click();
@@ -53,15 +53,15 @@ await withPage(async ({ address, page, row, button, said, put, send, shoot }) =>
   await page.getByLabel('Value of id').fill('1');
   await send('PATCH', 'v1/attributes/library/a.txt', '{"scanned": true}', { 'Content-Type': 'application/json' });
   await section.getByText('scanned').waitFor();
-  await button('Save', '#dialog').click();
+  await button('Save', '#dialog').press('Enter');
   await page.locator('.versions').getByText('id: 9007199254740993 → 1').waitFor();
   check('a change of another attribute neither stops a save, nor is lost', (await stored('library/a.txt')).includes('"scanned":true'));
 
   await button('Edit attributes').click();
   await page.getByLabel('Value of owner').fill('carol');
   await send('PATCH', 'v1/attributes/library/a.txt', '{"owner": "dan"}', { 'Content-Type': 'application/json' });
-  await button('Save', '#dialog').click();
+  await button('Save', '#dialog').press('Enter');
   await page.getByText('Somebody changed “owner” to dan meanwhile.').waitFor();
-  await button('Save', '#dialog').click();
+  await button('Save', '#dialog').press('Enter');
   await section.getByText('carol').waitFor();
 });

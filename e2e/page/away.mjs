@@ -74,6 +74,7 @@ await withPage(async ({ address, context, page, button, put, shoot }) => {
   await upload('login');
   await page.getByText('Paused until you log in').waitFor({ state: 'attached' });
   await logIn();
+  await button('Cancel', '#dialog').click();
   await everyUpload('uploads go on after a new login');
   await write('a-third');
   await everywhere('one login brings all tabs back to life', tab => rowOf(tab)('a-third'));

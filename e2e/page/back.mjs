@@ -46,10 +46,10 @@ try {
   await button('Undo this').click();
   await eventually('a change is undone through history', async () => await text('readme.txt') === 'Hello.\n');
   await put('new/one.txt', 'x');
-  await page.locator('#commit li.created', { hasText: '/new/one.txt' }).waitFor();
+  await page.locator('#runs').getByText('2 added: new, …').waitFor();
   check("another client's commit shows in the history that is open", true);
   await put('new/one.txt', 'later');
-  await page.locator('#commit li.changed', { hasText: '/new/one.txt' }).waitFor();
+  await page.locator('#runs').getByText('1 changed: one.txt').waitFor();
   await page.locator('#slider').focus();
   await page.keyboard.press('ArrowLeft');
   await page.waitForURL(/at=/);

@@ -20,7 +20,7 @@ await withPage(async ({ address, page, row, button, said, text, shoot }) => {
   await page.setViewportSize({ width: 375, height: 720 });
   await page.goto(`${address}#/backup`);
   await row('spoiled.txt').waitFor();
-  await current.getByText('3 changes').waitFor();
+  await current.getByText('1 added, 2 changed').waitFor();
   check('each backup is one entry', await runs.count() === 3 && await runs.getByText('import · on laptop').count() === 3);
   await page.locator('#summary').getByText('after the upgrade · 1 added, 2 changed').waitFor();
   await button('All changes').click();

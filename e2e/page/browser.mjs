@@ -32,9 +32,22 @@ export async function withPage(steps, contextOptions = {}) {
     if (!answer.ok) throw new Error(`${method} ${path}: ${await answer.text()}`);
     return answer;
   };
+  /** Takes a picture on a desktop and on a phone, in light and dark. */
+  const shootAll = async name => {
+    if (!shots) return;
+    const before = page.viewportSize();
+    for (const [device, width] of [['phone', 390], ['desktop', 1280]]) {
+      await page.setViewportSize({ width, height: 800 });
+      for (const colorScheme of ['dark', 'light']) {
+        await page.emulateMedia({ colorScheme });
+        await shoot(`${name}-${device}-${colorScheme}`);
+      }
+    }
+    await page.setViewportSize(before);
+  };
   try {
     await steps({
-      address, context, page, shoot, send, row: rowOf(page),
+      address, context, page, shoot, shootAll, send, row: rowOf(page),
       button: (name, within = 'body') => page.locator(within).getByRole('button', { name, exact: true }),
       said: text => page.locator('#status').getByText(text).waitFor(),
       put: async (path, body, headers) => (await send('PUT', `v1/files/${path}`, body, headers)).json(),

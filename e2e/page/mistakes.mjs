@@ -24,7 +24,7 @@ await withPage(async ({ address, page, row, button, said, put, send, text, shoot
 
   await page.goto(`${address}#/trips`);
   for (const [typed, total, warning] of [
-    ['labels!=Keep', 3, 'No file here has the label Keep.'], ['lables!=keep', 3, 'No file here has the attribute lables.'],
+    ['labels!=kepe', 3, 'No file here has the label kepe.'], ['lables!=keep', 3, 'No file here has the attribute lables.'],
     ['total!=90', 3, 'No file here has total=90.'], ['labels!=to do', 3, 'No file here has the label to do.'],
     ['labels!=keep', 1, ''], ['labels!=Zürich', 2, ''], ['cafe', 1, ''],
   ]) {
@@ -33,7 +33,7 @@ await withPage(async ({ address, page, row, button, said, put, send, text, shoot
     for (const where of ['#understood', '#dialog']) {
       check(`${typed}: ${where} warns “${warning}”`, String(await page.locator(`${where} .bad`).allTextContents()) === warning);
     }
-    if (typed === 'labels!=Keep') await shoot('warning');
+    if (typed === 'labels!=kepe') await shoot('warning');
     await button('Cancel', '#dialog').click();
   }
 
@@ -59,7 +59,7 @@ await withPage(async ({ address, page, row, button, said, put, send, text, shoot
   await chooseForAll('Label');
   await input.fill(' , ');
   await page.keyboard.press('Enter');
-  check('a comma alone is no label', await input.isVisible());
+  await page.locator('#dialog').getByText('Type a label.').waitFor();
   await input.fill('home, car、家, “Smith, J.”');
   await page.keyboard.press('Enter');
   await said('Added “home” and “car” and “家” and “Smith, J.” to');
@@ -67,29 +67,29 @@ await withPage(async ({ address, page, row, button, said, put, send, text, shoot
   await chooseForAll('Label');
   await button('a, b 1', '#dialog').click();
   await page.keyboard.type(', 2024, Zürich, car');
-  await button('Remove', '#dialog').click();
+  await button('Remove', '#dialog').press('Enter');
   await labelsAre('["home","家","Smith, J."]');
 
   await page.goto(`${address}#/${cafe}`);
   const refuses = async advice => {
-    await button('Save', '#dialog').click();
+    await button('Save', '#dialog').press('Enter');
     await page.locator('#dialog').getByRole('alert').getByText(advice).waitFor();
     await button('Cancel', '#dialog').click();
   };
   await button('Edit attributes').click();
   await page.getByLabel('Value of total').fill('1.250');
-  await refuses('Write “total” as 1250 or as 1.25.');
+  await refuses('“total”: 1.250 could mean 1.25 or 1250.');
   await button('Edit attributes').click();
   await page.getByLabel('Value of rates').fill('2; -1.375');
-  await refuses('Write “rates” as -1375 or as -1.3750.');
+  await refuses('“rates”: -1.375 could mean -1.3750 or -1375.');
   await button('Edit attributes').click();
   await page.locator('#dialog').getByLabel('Name', { exact: true }).last().fill('fee');
   await page.getByLabel('Value', { exact: true }).fill('12.000');
-  await refuses('Write “fee” as 12000 or as 12.');
+  await refuses('“fee”: 12.000 could mean 12 or 12000.');
   await button('Edit attributes').click();
   await page.getByLabel('Value of total').fill('1.3750');
   await page.getByLabel('Value of rates').fill('0.125; 1.250,50');
-  await button('Save', '#dialog').click();
+  await button('Save', '#dialog').press('Enter');
   await said('Saved the attributes');
   const { total, rates, fee } = await stored(cafe);
   check('clear numbers are stored', total === 1.375 && String(rates) === '1,0.125,1250.5' && fee === undefined);

@@ -1,7 +1,7 @@
 // Drives the page of a server with users in a real browser:
 //   node people.mjs ADDRESS CHROMIUM LINK-TO-A-FILE LINK-TO-A-DIRECTORY [SCREENSHOTS]
 // The users ann, bob, who may write to /docs, and guest, who may read it, have the password "correct horse".
-import { check, eventually, launch, rowOf, shooter } from './browser.mjs';
+import { check, launch, rowOf, shooter } from './browser.mjs';
 
 const [address, executablePath, file, directory, shots] = process.argv.slice(2);
 const browser = await launch(executablePath);
@@ -35,9 +35,12 @@ try {
   const button = name => page.getByRole('button', { name, exact: true }), offered = () => page.getByRole('textbox', { name: 'Link' }).inputValue();
   const clipboard = () => page.evaluate(() => navigator.clipboard.readText()), works = async link => (await fetch(`${link}v1/files/`)).ok;
   await button('Share').click();
-  const weekly = await offered();
   await page.getByLabel('Expires').selectOption('in an hour');
-  await eventually('another expiry replaces a link that nobody copied', async () => !await works(weekly));
+  await button('Make link').click();
+  const shown = await offered();
+  await page.keyboard.press('Control+c');
+  check('Ctrl+C copies all of it', await clipboard() === shown);
+  await page.evaluate(() => navigator.clipboard.writeText(''));
   await page.locator('#dialog').getByRole('button', { name: 'Copy' }).click();
   await button('Copied').waitFor();
   const link = await clipboard();
@@ -47,13 +50,10 @@ try {
   const [made] = await (await page.request.get(`${address}v1/shares`)).json().then(all => all.filter(one => one.maker === 'ann'));
   check('it expires as was chosen', Math.abs(new Date(made.expires) - new Date(made.made) - 3600e3) < 2000);
   await button('Share').click();
-  const canceled = await offered();
-  await page.keyboard.press('Control+c');
-  check('Ctrl+C copies all of it', await clipboard() === canceled);
-  check('the other links to it are listed', await page.getByRole('listitem').filter({ hasText: 'by ann' }).count() === 1);
+  await page.getByRole('listitem').filter({ hasText: 'by ann' }).waitFor();
   await button('Cancel').click();
-  await page.getByText('The link was revoked').waitFor();
-  check('Cancel revokes that link alone', !await works(canceled) && await works(link));
+  const all = await (await page.request.get(`${address}v1/shares`)).json();
+  check('the other links to it are listed, and Cancel makes none', all.filter(one => one.maker === 'ann').length === 1 && await works(link));
   const visitor = await (await browser.newContext()).newPage();
   await visitor.goto(link);
   await visitor.getByText('Hello.').waitFor();

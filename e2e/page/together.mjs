@@ -68,7 +68,8 @@ try {
   await rename(ann, 'plan-a.txt');
   await row(bob, 'plan-a.txt').waitFor();
   await rename(bob, 'plan-b.txt');
-  await eventually('the second is told', async () => (await bob.locator('#status').textContent()).includes('“plan.txt” is not there'));
+  await eventually('the second is told', async () => (await bob.locator('#dialog').textContent()).includes('“plan.txt” was moved or renamed'));
+  await confirm(bob, 'Cancel');
   check('the first name holds, with the content', await text('docs/plan-a.txt') === "Bob's plan." && await text('docs/plan-b.txt') === 404);
   await bob.locator('#panel').getByText('It is /docs/plan-a.txt now').waitFor();
   await bob.locator('#panel').getByRole('button', { name: 'Show' }).click();

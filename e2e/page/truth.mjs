@@ -48,6 +48,7 @@ await withPage(async ({ address, page, row, button, said, put, post, send, text,
   await button('Undo this').click();
   await eventually('a save that came with its time is undone', async () => await text('old/timed.txt') === 'good');
   await post('remove', { paths: ['old/a.txt', 'readme.txt'] });
+  await page.locator('#runs').getByText('1 removed: a.txt').click();
   await changes.getByText('removed /a.txt').waitFor();
   await button('Undo this').click();
   await row('a.txt').waitFor();
@@ -87,8 +88,7 @@ await withPage(async ({ address, page, row, button, said, put, post, send, text,
   await row('plan.txt').getByRole('link').click();
   await button('Rename', '#panel').click();
   await name('Rename', 'guide.md', 'Rename');
-  await said('Something named “guide.md” is there already.');
-  await button('Rename', '#panel').click();
+  await page.locator('#dialog').getByText('Something named “guide.md” is there already.').waitFor();
   await name('Rename', 'idea.txt', 'Rename');
   await page.getByRole('heading', { name: 'idea.txt' }).waitFor();
   check('errors are sentences, and the details follow a rename', page.url().endsWith('#/docs/idea.txt'));
@@ -97,10 +97,11 @@ await withPage(async ({ address, page, row, button, said, put, post, send, text,
   await name('New folder', '..', 'Make');
   await page.getByText('“..” cannot be a name.').waitFor();
   await name('New folder', 'docs', 'Make');
-  await said('A folder named “docs” is there already.');
+  await page.locator('#dialog').getByText('A folder named “docs” is there already.').waitFor();
+  await button('Cancel').click();
 
   // Text as it comes.
-  for (const [file, content, begins] of [['cut', '語'.repeat(100000), '語語'], ['latin', Buffer.from('café', 'latin1'), 'café'], ['wide', Buffer.from('\ufeffnaïve', 'utf16le'), 'naïve']]) {
+  for (const [file, content, begins] of [['cut', '語'.repeat(100000), '語語'], ['latin', Buffer.from('café', 'latin1'), 'caf\ufffd'], ['wide', Buffer.from('\ufeffnaïve', 'utf16le'), 'naïve']]) {
     await put(`texts/${file}.txt`, content);
     await visit(`texts/${file}.txt`);
     await page.locator('.preview pre', { hasText: begins }).waitFor();

@@ -42,15 +42,15 @@ await withPage(async ({ address, page, row, button, said, put, send, shoot }) =>
   check('a name is readable beside the details', await isWhole(row(contract).getByRole('link')));
   await shoot('beside-details');
 
-  const save = () => button('Save', '#dialog').click();
+  const save = () => button('Save', '#dialog').press('Enter');
   const value = name => page.getByLabel(`Value of ${name}`);
   await button('Edit attributes').click();
-  check('a time is edited in the local zone', await value('taken').inputValue() === '2026-07-02 00:30:00');
+  check('a time is edited in the local zone', await value('taken').inputValue() === '02 Jul 2026 00:30:00');
   await value('due').fill('03/04/2020');
   await save();
-  await page.locator('#dialog').getByRole('alert').getByText(/"due".*could mean/).waitFor();
+  await page.locator('#dialog').getByRole('alert').getByText(/“due”.*could mean/).waitFor();
   await shoot('editor');
-  const typed = { due: '31.12.2019', total: '1250,50', paid: 'True', code: '42', taken: '2.7.2026 9:15', labels: '[paid, "Smith, J."]' };
+  const typed = { due: '31.12.2019', total: '1250,50', paid: 'True', code: '"42"', taken: '02 Jul 2026 09:15:00', labels: '[paid, "Smith, J."]' };
   for (const [name, text] of Object.entries(typed)) await value(name).fill(text);
   await page.keyboard.press('Enter');
   await button('Take out paid').waitFor();
@@ -59,7 +59,7 @@ await withPage(async ({ address, page, row, button, said, put, send, shoot }) =>
   await said('Saved the attributes');
   const { due, total, paid, code, taken, labels } = await stored(`papers/Documents/Contracts/${contract}`);
   const edited = JSON.stringify([due, total, paid, code, taken, labels]);
-  check(`each value keeps its type: ${edited}`, edited === '["2019-12-31",1250.5,true,"42","2026-07-02T07:15:00.000Z",["tax","paid","Smith, J."]]');
+  check(`each value is read as it is typed: ${edited}`, edited === '["2019-12-31",1250.5,true,"42","2026-07-02T07:15:00.000Z",["tax","paid","Smith, J."]]');
 
   await page.setViewportSize({ width: 390, height: 760 });
   await button('Edit attributes').click();

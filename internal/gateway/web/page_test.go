@@ -10,10 +10,13 @@ import (
 	"image/color"
 	"image/png"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -189,7 +192,7 @@ func TestAnActionTouchesOnlyWhatTheSearchShows(t *testing.T) {
 	drive(t, "results.mjs", func(*stardust.DB, string) (*server.Options, []string) { return new(server.Options), nil })
 }
 
-// Words are found, labels narrow a search, and an edit keeps its type: see e2e/page/typing.mjs.
+// Words are found, labels narrow a search, and edits are read as they are typed: see e2e/page/typing.mjs.
 func TestThePageUnderstandsWhatIsTyped(t *testing.T) {
 	need.NoRace(t)
 	t.Parallel()
@@ -210,8 +213,8 @@ func TestThePageWorksByKeyboard(t *testing.T) {
 	drive(t, "keys.mjs", func(*stardust.DB, string) (*server.Options, []string) { return new(server.Options), nil })
 }
 
-// CSV and Markdown are read as other programs save them, and an upload says what it replaced: see
-// e2e/page/reading.mjs.
+// CSV, Markdown and encodings are read as other programs save them, long files are compared, and an upload says what it
+// replaced: see e2e/page/reading.mjs.
 func TestThePageReadsFilesAsTheyAreSaved(t *testing.T) {
 	need.NoRace(t)
 	t.Parallel()
@@ -257,6 +260,52 @@ func TestThePageIsForThoseWhoMay(t *testing.T) {
 			t.Fatal(err)
 		}
 		return &server.Options{Accounts: people}, []string{base + "s/" + file + "/", base + "s/" + directory + "/"}
+	})
+}
+
+// A typed value gets its type from its text alone: see e2e/page/values.mjs.
+func TestThePageSaysHowItReadsAValue(t *testing.T) {
+	need.NoRace(t)
+	t.Parallel()
+	drive(t, "values.mjs", func(*stardust.DB, string) (*server.Options, []string) { return new(server.Options), nil })
+}
+
+// Conditions ignore case and accents, and a delete spares what its search leaves out: see e2e/page/spelling.mjs.
+func TestThePageSearchesAsAPersonMeansIt(t *testing.T) {
+	need.NoRace(t)
+	t.Parallel()
+	drive(t, "spelling.mjs", func(*stardust.DB, string) (*server.Options, []string) { return new(server.Options), nil })
+}
+
+// A restore, an undo, a delete and an upload go by what was on the screen: see e2e/page/seen.mjs.
+func TestAButtonActsOnWhatWasShown(t *testing.T) {
+	need.NoRace(t)
+	t.Parallel()
+	drive(t, "seen.mjs", func(*stardust.DB, string) (*server.Options, []string) { return new(server.Options), nil })
+}
+
+// Work survives the end of a session for its own account, and for no other: see e2e/page/logins.mjs.
+func TestThePageKeepsNothingForAnotherLogin(t *testing.T) {
+	need.NoRace(t)
+	t.Parallel()
+	drive(t, "logins.mjs", func(db *stardust.DB, _ string) (*server.Options, []string) {
+		const password = "correct horse"
+		people, err := accounts.Open(filepath.Join(t.TempDir(), "accounts"), true)
+		kit.Must(t, err)
+		kit.Must(t, people.SetUser(accounts.User{Name: "ann", Write: true, Root: "docs"}, password))
+		kit.Must(t, people.SetUser(accounts.User{Name: "bob", Write: true}, password))
+		var ahead atomic.Int64
+		control := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/later" {
+				ahead.Add(int64(13 * time.Hour))
+			} else if err := people.SetUser(accounts.User{Name: "bob", Write: true, Root: "pictures"}, password); err != nil {
+				t.Error(err)
+			}
+		}))
+		t.Cleanup(control.Close)
+		_, err = db.Tree().WriteFile("control", []byte(control.URL), nil)
+		kit.Must(t, err)
+		return &server.Options{Accounts: people, Now: func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }}, nil
 	})
 }
 

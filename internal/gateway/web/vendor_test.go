@@ -14,6 +14,8 @@ func TestVendoredFilesAreThoseOfNpm(t *testing.T) {
 	for name, from := range map[string]string{
 		"highlight.js":        "@highlightjs/cdn-assets/es/highlight.min.js",
 		"highlight.LICENSE":   "@highlightjs/cdn-assets/LICENSE",
+		"jsdiff.js":           "diff/dist/diff.min.js",
+		"jsdiff.LICENSE":      "diff/LICENSE",
 		"markdown-it.js":      "markdown-it/dist/browser/markdown-it.esm.min.mjs",
 		"markdown-it.LICENSE": "markdown-it/LICENSE",
 		"papaparse.js":        "papaparse/papaparse.min.js",

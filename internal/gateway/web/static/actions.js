@@ -1,41 +1,33 @@
 // What can be done to files and folders: each asks, does it, and says what came of it. Those
 // that return a boolean return whether it was done.
-import { address, client, makeFolder } from './api.js';
-import { askName, cancelButton, confirmed, count, h, modal, put, say, sayBusy } from './dom.js';
+import { Problem, client, makeFolder } from './api.js';
+import { askName, cancelButton, confirmed, count, faultLine, h, modal, put, say, sayBusy, submitButton } from './dom.js';
 import { explain } from './errors.js';
+import { endingLinks } from './links.js';
 import { pickFolder } from './picker.js';
 import { warning } from './reading.js';
+import { searchPage } from './search.js';
+import { batches, locate, mostPaths, recheck } from './seen.js';
 import { go, join, nameOf, parentOf, place, within } from './state.js';
 import { asTyped, elementsOf } from './typed.js';
 import { isScalar, labels, memberOf, parse, valueOf } from './values.js';
 
-/** @typedef {(paths: string[]) => Promise<string[]>} Recheck returns the paths that still count once a question is answered */
+/** @typedef {import('./seen.js').Seen} Seen */
 
-/** @type {Recheck} */
-const keepAll = async paths => paths;
-
-// What one request takes.
-const mostPaths = 4096, mostPatched = 40_000, mostCharacters = 2e6;
+const mostPatched = 40_000; // paths in one request
 const mostOfferedLabels = 12;
 const patience = 400; // milliseconds, after which the page says what it waits for
 
 /** @param {string[]} paths */
 const describe = paths => (paths.length === 1 ? nameOf(paths[0]) || 'everything' : count(paths.length, 'item'));
 
+/** Returns the folder among some that a path lies beneath; empty if none. @param {string} path @param {Set<string>} folders @returns {string} */
+const folderAbove = (path, folders) => path && (folders.has(parentOf(path)) ? parentOf(path) : folderAbove(parentOf(path), folders));
+
 /** Leaves out the paths that lie beneath others, as those of a search may. @param {string[]} paths */
 export function outermost(paths) {
   const all = new Set(paths);
-  /** @param {string} path @returns {boolean} */
-  const covered = path => path.includes('/') && (all.has(parentOf(path)) || covered(parentOf(path)));
-  return paths.filter(path => !covered(path));
-}
-
-/** @param {string[]} paths */
-function* batches(paths, most = mostPaths) {
-  for (let start = 0, end = 0; start < paths.length; start = end) {
-    for (let characters = 0; end < paths.length && end - start < most && characters < mostCharacters; end++) characters += paths[end].length;
-    yield paths.slice(start, end);
-  }
+  return paths.filter(path => !folderAbove(path, all));
 }
 
 /**
@@ -83,7 +75,8 @@ async function each(did, paths, parts, send, unchanged) {
     }
     say(unchanged && revisions.length === 0 ? unchanged : `${did} ${describe(paths)}`, undoing(revisions));
   } catch (error) {
-    say(`${done ? `${progress()}. ` : ''}${explain(error)}`, undoing(revisions));
+    const isClash = !done && error instanceof Problem && error.code === 'name_taken';
+    say(`${done ? `${progress()}. ` : ''}${explain(error)}${isClash ? ` Nothing was ${did.toLowerCase()}.` : ''}`, undoing(revisions));
   }
   return done === paths.length;
 }
@@ -93,66 +86,107 @@ function closeDetails(paths) {
   if (place.open && paths.some(path => within(place.open, path))) go({ open: '' }, { replace: true });
 }
 
-export async function newFolder() {
-  const { path } = place, name = await askName('New folder', '', 'Make');
-  if (name) say(await makeFolder(join(path, name)) ? `Made ${name}` : `A folder named “${name}” is there already.`);
+export function newFolder() {
+  const { path } = place;
+  return askName('New folder', '', 'Make', async name => {
+    if (!await makeFolder(join(path, name))) throw new Error(`A folder named “${name}” is there already.`);
+    say(`Made ${name}`);
+  });
 }
 
-/** @param {string} from */
-export async function rename(from) {
-  const name = await askName('Rename', nameOf(from), 'Rename');
-  if (!name || name === nameOf(from)) return;
-  const to = join(parentOf(from), name), { revision, kind } = await client.move({ from, to });
+/**
+ * Returns what handles the failure of a move. A browser sends a request again if the answer is lost, and the second one fails.
+ * @param {string[]} paths @param {Seen} seen @param {(path: string) => boolean} hasArrived
+ */
+const unlessMoved = (paths, seen, hasArrived) => async (/** @type {unknown} */ error) => {
+  if (!(error instanceof Problem && error.http === 404 && (await locate(paths, seen)).every(hasArrived))) throw error;
+};
+
+/** Returns the new path; empty if there is none. @param {string} from @param {Seen} seen */
+export async function rename(from, seen) {
+  let to = '', revision = 0, isFile = false;
+  await askName('Rename', nameOf(from), 'Rename', async name => {
+    const wanted = join(parentOf(from), name);
+    if (wanted === from) return;
+    await recheck([from], seen);
+    const node = await client.move({ from, to: wanted }).catch(unlessMoved([from], seen, path => path === wanted));
+    [to, revision, isFile] = [wanted, node?.revision ?? 0, node?.kind === 'file'];
+  }, endingLinks([from]));
+  if (!to) return '';
   /** @param {string} was @param {string} is */
-  const follow = (was, is) => { if (place.open === was) go({ open: is }, { replace: true, isFile: kind === 'file' }); };
+  const follow = (was, is) => { if (place.open === was) go({ open: is }, { replace: true, isFile }); };
   follow(from, to);
-  say(`Renamed to ${name}`, async () => { await client.undo(revision); follow(to, from); });
+  say(`Renamed to ${nameOf(to)}`, revision ? async () => { await client.undo(revision); follow(to, from); } : null);
+  return to;
 }
 
-/** @param {string[]} chosen */
-export async function remove(chosen, recheck = keepAll) {
-  const question = `Delete ${await describeWithContents(outermost(chosen), 0)}?`;
-  if (!await confirmed(question, 'What you delete can be restored from Deleted, for as long as the history is kept.', 'Delete', true, warning())) return false;
-  const paths = outermost(await recheck(chosen));
+/** Leaves out the results in the folders that their search leaves out, and says so. @param {string[]} chosen @param {Seen} seen */
+async function spare(chosen, seen) {
+  const folders = await seen.excludedFolders?.() ?? new Set(), above = chosen.map(path => folderAbove(path, folders));
+  const paths = chosen.filter((_, i) => !above[i]), [first, ...others] = new Set(above.filter(Boolean));
+  const note = first && `Not deleted: ${count(chosen.length - paths.length, 'file')} in “${nameOf(first)}”` +
+    `${others.length ? ` and ${count(others.length, 'other folder')}` : ''}, which the search leaves out.`;
+  if (paths.length === 0) throw new Error(note);
+  return { paths, note };
+}
+
+/** @param {string[]} chosen @param {Seen} seen */
+export async function remove(chosen, seen) {
+  const asked = await spare(chosen, seen), question = `Delete ${await describeWithContents(outermost(asked.paths), 0)}?`;
+  if (!await confirmed(question, `${asked.note ?? ''} What you delete can be restored from Deleted, for as long as the history is kept.`, 'Delete', true, warning())) return false;
+  const paths = outermost((await spare(await recheck(asked.paths, seen), seen)).paths);
   closeDetails(paths);
   return each('Deleted', paths, batches(paths), part => client.removeAll(part));
 }
 
 /** Results come from many folders, so their names may be equal. */
-const freeNamesNote = 'A name that is taken gets a number.';
+const freeNamesNote = () => Boolean(place.query) && h('p', {}, 'A name that is taken gets a number.');
 
-/** @param {string[]} chosen */
-export async function move(chosen, recheck = keepAll) {
+/** @param {string[]} chosen @param {Seen} seen */
+export async function move(chosen, seen) {
   const asked = outermost(chosen), freeNames = Boolean(place.query);
-  const into = await pickFolder(`Move ${await describeWithContents(asked, 0)}`, 'Move here', place.path, new Set(asked), freeNames && freeNamesNote);
+  const into = await pickFolder(`Move ${await describeWithContents(asked, 0)}`, 'Move here', place.path, new Set(asked), freeNamesNote(), endingLinks(asked));
   if (into === null) return false;
-  const paths = outermost(await recheck(chosen));
-  const done = await each('Moved', paths, batches(paths), part => client.moveInto(into, part, { freeNames }));
+  const paths = outermost(await recheck(chosen, seen));
+  const done = await each('Moved', paths, batches(paths), part => client.moveInto(into, part, { freeNames }).catch(unlessMoved(part, seen, path => parentOf(path) === into)));
   if (done) closeDetails(paths);
   return done;
 }
 
-/** Asks for labels, and whether to add or to remove them. Offers the folder's commonest labels. @param {string} question */
-async function askLabel(question) {
+const ignoringCase = new Intl.Collator('en', { sensitivity: 'base' });
+
+/**
+ * Asks for labels, and whether to add or to remove them. Offers the folder's commonest labels, and the spellings that exist.
+ * @param {string} question @param {() => Promise<void>} prepare keeps the dialog open if it fails
+ */
+async function askLabel(question, prepare) {
   const input = h('input', { 'aria-label': 'Label', placeholder: 'Labels, with commas between them', autocapitalize: 'none' });
-  const typed = () => [...new Set(elementsOf(input.value).map(one => (typeof one === 'string' ? one : JSON.stringify(one))))];
-  const validate = () => input.setCustomValidity(typed().length > 0 ? '' : 'Type a label.');
-  input.oninput = validate;
-  validate();
-  const known = h('p', { class: 'chips' });
-  /** @param {import('../../../../client/typescript/src/index.js').Facet} facet */
-  const offer = ({ value, count }) => {
+  const typed = () => elementsOf(input.value).map(one => (typeof one === 'string' ? one : JSON.stringify(one)));
+  /** @param {string} path @param {number} [limit] */
+  const labelsIn = (path, limit) => client.facets(labels, path, {}, { limit }).then(all => all.filter(({ value }) => typeof value === 'string'), () => []); // a label can still be typed
+  const known = labelsIn('').then(all => all.map(({ value }) => String(value)));
+  const respelled = () => known.then(all => typed().map(text => (all.includes(text) ? text : all.find(one => ignoringCase.compare(one, text) === 0) ?? text)));
+  const takesExisting = h('input', { type: 'checkbox', checked: true }), spellings = h('span'), offer = h('label', { class: 'line', hidden: true }, takesExisting, spellings);
+  const offerSpellings = input.oninput = async () => {
+    const others = (await respelled()).filter((text, i) => text !== typed()[i]);
+    [offer.hidden, spellings.textContent] = [others.length === 0, `Use the existing spelling ${listed(others, 'and')}`];
+  };
+  const chips = h('p', { class: 'chips' }), fault = faultLine();
+  labelsIn(place.path, mostOfferedLabels).then(all => put(chips, ...all.map(({ value, count }) => {
     const onclick = () => {
       input.value = asTyped(String(value));
-      validate();
       input.focus();
+      offerSpellings();
     };
-    return typeof value === 'string' && h('button', { type: 'button', class: 'chip', onclick }, value, ' ', h('small', {}, count.toLocaleString()));
+    return h('button', { type: 'button', class: 'chip', onclick }, String(value), ' ', h('small', {}, count.toLocaleString()));
+  })));
+  const submit = async () => {
+    if (typed().length === 0) throw new Error('Type a label.');
+    await prepare();
   };
-  client.facets(labels, place.path, {}, { limit: mostOfferedLabels }).then(all => put(known, ...all.map(offer)), () => {}); // a label can still be typed
-  const choice = await modal(question, input, known, h('div', { class: 'buttons' }, cancelButton(),
-    h('button', { class: 'primary last', value: 'add' }, 'Add'), h('button', { value: 'remove' }, 'Remove'))); // Enter takes the first
-  return { choice, texts: typed() };
+  const choice = await modal(question, input, offer, chips, fault, h('div', { class: 'buttons' }, cancelButton(),
+    submitButton('Add', fault, submit, 'primary last'), submitButton('Remove', fault, submit, ''))); // Enter takes the first
+  return { choice, texts: [...new Set(takesExisting.checked ? await respelled() : typed())] };
 }
 
 /**
@@ -167,9 +201,7 @@ async function groupByTypedLabel(paths, texts) {
   const wanted = new Set(paths), top = place.path;
   const query = { where: [JSON.stringify({ [labels]: { $in: values } })], select: [labels], limit: mostPaths };
   for (let after = '', isComplete = false; !isComplete;) {
-    const answer = await client.request(address('search', top, { ...query, after }), {});
-    const page = /** @type {{found: import('../../../../client/typescript/src/index.js').Found[], complete: boolean, next?: string}} */ (parse(await answer.text()));
-    if (!page.complete && !page.next) throw new Error('The search takes too long. Search in a smaller folder.');
+    const page = await searchPage(top, { ...query, after });
     for (const { path, attributes } of page.found.filter(one => wanted.has(join(top, one.path)))) {
       const key = JSON.stringify(memberOf(attributes, labels));
       if (!groups.has(key)) groups.set(key, []);
@@ -201,22 +233,22 @@ async function removeLabels(paths, texts) {
   return each(`Removed ${listed(texts, 'and')} from`, paths, parts, send, `Nothing that you selected has the label ${listed(texts, 'or')}.`);
 }
 
-/** Adds labels to files and folders, or removes some. @param {string[]} chosen */
-export async function label(chosen, recheck = keepAll) {
-  const { choice, texts } = await askLabel(`Label ${describe(chosen)}`);
-  if (choice !== 'add' && choice !== 'remove') return false;
-  const paths = await recheck(chosen);
+/** Adds labels to files and folders, or removes some. @param {string[]} chosen @param {Seen} seen */
+export async function label(chosen, seen) {
+  let paths = chosen;
+  const { choice, texts } = await askLabel(`Label ${describe(chosen)}`, async () => { paths = await recheck(chosen, seen); });
+  if (choice !== 'Add' && choice !== 'Remove') return false;
   sayBusy(`Labeling ${describe(paths)}…`);
-  if (choice === 'remove') return removeLabels(paths, texts);
+  if (choice === 'Remove') return removeLabels(paths, texts);
   return each(`Added ${listed(texts, 'and')} to`, paths, batches(paths, mostPatched), part => client.patchAll({ paths: part, add: { [labels]: texts } }));
 }
 
-/** @param {string[]} chosen */
-export async function copy(chosen, recheck = keepAll) {
+/** @param {string[]} chosen @param {Seen} seen */
+export async function copy(chosen, seen) {
   const { at, query } = place;
-  const into = await pickFolder(`Copy ${await describeWithContents(outermost(chosen), at)}`, 'Copy here', place.path, null, Boolean(query) && freeNamesNote);
+  const into = await pickFolder(`Copy ${await describeWithContents(outermost(chosen), at)}`, 'Copy here', place.path, null, freeNamesNote());
   if (into === null) return false;
-  const paths = outermost(await recheck(chosen));
+  const paths = outermost(await recheck(chosen, seen));
   const freeNames = Boolean(query) || paths.every(path => parentOf(path) === into);
   return each('Copied', paths, batches(paths), part => client.copyInto(into, part, at, { freeNames }));
 }
@@ -230,5 +262,8 @@ export function restore(chosen, at, exact = false) {
 /** Brings deleted files and folders back. @param {string[]} chosen */
 export function restoreDeleted(chosen) {
   const paths = chosen.toSorted(); // a folder before what is in it, which would make it anew
-  return each('Restored', paths, batches(paths), part => client.restoreDeleted(part));
+  return each('Restored', paths, batches(paths), async part => {
+    const commits = await client.trackCommits(tracked => tracked.restoreDeleted(part));
+    if (commits.length === 0 && part.length === paths.length) throw new Error('Something of that name is there again, so nothing was restored.');
+  });
 }

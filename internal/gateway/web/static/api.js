@@ -1,5 +1,4 @@
 // The TypeScript client, and what only a page needs besides: sessions, links, progress.
-import { decode } from './decode.js';
 import { Problem, Stardust, address } from './vendor/stardust.js';
 
 export { Problem, address };
@@ -7,13 +6,43 @@ export { Problem, address };
 /** @typedef {import('../../../../client/typescript/src/index.js').Commit} Commit */
 /** @typedef {import('../../../../client/typescript/src/index.js').Share} Share */
 
+// Time limits, in milliseconds. An upload's is for a pause, and not for all of it.
+export const probeTime = 10_000;
+const usualTime = 60_000, bulkTime = 600_000, stallTime = 30_000;
+const bulkRoute = /\/v1\/(remove|move|copy|restore|undo|tally|patch)[\w-]*$/;
+
+/** Names the account and the rights that this page is for. The server refuses a request that would have others. */
+export const access = { 'Stardust-Access': '' };
+
+const announce = (name, detail) => document.dispatchEvent(new CustomEvent(name, { detail }));
+
+// examine tells the rest of the page what an answer says about the login.
+function examine(status, header) {
+  const theirs = header('Stardust-Access');
+  if (theirs && theirs !== (access['Stardust-Access'] ||= theirs)) announce('stranger');
+  else if (status === 401) announce('unauthenticated', header('WWW-Authenticate'));
+}
+
 /** @type {import('../../../../client/typescript/src/index.js').Stardust} */
 export const client = new Stardust(new URL('.', location.href).href, {
   async fetch(url, options) {
-    const answer = await fetch(url, options);
-    if (answer.status === 401 && !url.endsWith('v1/session')) document.dispatchEvent(new CustomEvent('unauthenticated', { detail: answer.headers.get('WWW-Authenticate') }));
+    const limit = AbortSignal.timeout(url.endsWith('/v1/info') ? probeTime : bulkRoute.test(url) ? bulkTime : usualTime);
+    const answer = await fetch(url, { ...options, headers: { ...options.headers, ...access }, signal: AbortSignal.any([limit, options.signal ?? limit]) });
+    if (!url.endsWith('/v1/session')) examine(answer.status, name => answer.headers.get(name));
+    const commit = Number(answer.headers.get('Stardust-Commit'));
+    if (commit) announce('committed', commit);
     return answer;
   },
+});
+
+/** The time zone of typed times; empty for the server's. */
+export let zone = Intl.DateTimeFormat().resolvedOptions().timeZone;
+
+/** Makes a request that reads zone, and repeats it if the server does not know the browser's. @template T @param {() => Promise<T>} request */
+export const inZone = request => request().catch(error => {
+  if (!zone || !error.message.includes('is not a time zone')) throw error;
+  zone = '';
+  return request();
 });
 
 const post = (url, body) => client.request(url, { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(body) });
@@ -25,12 +54,6 @@ export async function beginning(path, at, most) {
     throw error;
   });
   return new Uint8Array(await answer?.arrayBuffer() ?? 0);
-}
-
-// text returns the beginning of a file as text, and null if it is none.
-export async function text(path, at, most) {
-  const bytes = await beginning(path, at, most);
-  return decode(bytes, bytes.length === most)?.text ?? null;
 }
 
 /** @returns {Promise<Share & {path: string}>} */
@@ -50,20 +73,26 @@ export const canceled = () => new Error('Canceled.');
 // cannot.
 export function send(method, url, headers, body, tell) {
   const request = new XMLHttpRequest();
+  let timer;
   const done = new Promise((resolve, reject) => {
-    request.upload.onprogress = event => tell(event.loaded);
+    const watch = () => {
+      clearTimeout(timer);
+      timer = setTimeout(() => { reject(new Problem(0, null)); request.abort(); }, stallTime);
+    };
+    watch();
+    request.upload.onprogress = event => { watch(); tell(event.loaded); };
     request.onload = () => {
+      examine(request.status, name => request.getResponseHeader(name));
       if (request.status < 300) return resolve(request);
       let problem = null;
       try { problem = JSON.parse(request.responseText); } catch { /* no document */ }
-      if (request.status === 401) document.dispatchEvent(new Event('unauthenticated'));
       reject(new Problem(request.status, problem));
     };
     request.onerror = () => reject(new Error('The connection broke.'));
     request.onabort = () => reject(canceled());
-  });
+  }).finally(() => clearTimeout(timer));
   request.open(method, url);
-  for (const [name, value] of Object.entries(headers)) request.setRequestHeader(name, value);
+  for (const [name, value] of Object.entries({ ...headers, ...access })) request.setRequestHeader(name, value);
   request.send(body);
   return { done, cancel: () => request.abort() };
 }

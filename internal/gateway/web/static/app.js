@@ -1,7 +1,7 @@
 // The page: it connects the address, the server's commits and the buttons with the views.
 import { newFolder } from './actions.js';
 import { client } from './api.js';
-import { $, attempt, coalesced, field } from './dom.js';
+import { $, attempt, coalesced, field, say } from './dom.js';
 import * as folder from './folder.js';
 import { addIcons } from './icons.js';
 import { offerKeys } from './keys.js';
@@ -14,6 +14,8 @@ import { storage } from './storage.js';
 import { offerSuggestions } from './suggestions.js';
 import * as timeline from './timeline.js';
 import * as uploads from './uploads.js';
+
+const linkCheckPause = 15_000; // in milliseconds; a link to one revision has no stream that would end with it
 
 let started = false, shown = false, alone = false;
 
@@ -40,7 +42,9 @@ async function route() {
 // begin shows the page for the first time. A link may be to one file, which has no folder then.
 async function begin() {
   started = true;
-  alone = user.link && await client.listing('', { limit: 1 }).then(({ node }) => node.kind === 'file', () => false);
+  const shared = user.link && await client.listing('', { limit: 1 }).then(({ node }) => node, () => null);
+  alone = shared?.kind === 'file';
+  user.home = shared?.name || user.home;
   if (!alone) return route();
   $('browser').hidden = $('search').hidden = true;
   $('panel').classList.add('alone');
@@ -73,7 +77,8 @@ function told(message) {
 
 async function connect() {
   await catchUp();
-  if (!user.bound) await follow(told);
+  if (user.bound) setInterval(catchUpSoon, linkCheckPause);
+  else await follow(told);
 }
 
 function search() {
@@ -82,7 +87,7 @@ function search() {
 }
 
 function upload(input, pathOf) {
-  uploads.add([...input.files].map(file => ({ path: join(place.path, pathOf(file)), file })));
+  uploads.add([...input.files].map(file => ({ path: join(place.path, pathOf(file)), file })), folder.seen().revision);
   input.value = '';
 }
 
@@ -98,7 +103,10 @@ $('folder').onclick = () => attempt(newFolder);
 $('choose').onclick = () => $('file').click();
 $('choose-folder').onclick = () => $('folder-files').click();
 $('file').onchange = () => upload($('file'), file => file.name);
-$('folder-files').onchange = () => upload($('folder-files'), file => file.webkitRelativePath);
+$('folder-files').onchange = () => {
+  upload($('folder-files'), file => file.webkitRelativePath);
+  say('The browser leaves out empty folders. To upload those too, drop the folder on this page.');
+};
 $('skip').onclick = event => { event.preventDefault(); $('list').focus(); };
 $('theme').onclick = () => {
   const dark = (document.documentElement.dataset.theme ?? (matchMedia('(prefers-color-scheme: dark)').matches ? 'dark' : 'light')) === 'dark';
@@ -111,6 +119,6 @@ addEventListener('popstate', () => { if (started) route(); });
 addIcons();
 offerKeys();
 offerSuggestions();
-uploads.acceptDrops(() => (editable() ? place.path : null));
+uploads.acceptDrops(() => (editable() ? { path: place.path, revision: folder.seen().revision } : null));
 offerLogin(connect);
 await connect();

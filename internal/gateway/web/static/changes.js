@@ -1,8 +1,10 @@
 // What runs did, in words: their counts, and a dialog with all changes by folder.
 import { client } from './api.js';
 import { count, h, modal } from './dom.js';
+import { nameOf } from './state.js';
 
-/** @typedef {NonNullable<import('./api.js').Commit['changes']>[number]} Change */
+/** @typedef {import('./api.js').Commit} Commit */
+/** @typedef {NonNullable<Commit['changes']>[number]} Change */
 
 const mostAsked = 100_000; // the server lists no more
 const mostCounted = 1000; // runs since a revision
@@ -10,13 +12,13 @@ const mostCounted = 1000; // runs since a revision
 /** @type {Record<string, string>} Within a folder, what moved in or out counts as added or removed. */
 export const words = { created: 'added', changed: 'changed', moved: 'moved', removed: 'removed', patched: 'attributes' };
 
-/** Names the attributes that a run changed of one node. @param {import('./api.js').Commit | undefined} run @param {number} entity */
+/** Names the attributes that a run changed of one node. @param {Commit | undefined} run @param {number} entity */
 export function attributeNames(run, entity) {
   const names = run?.attributes?.[entity];
   return names && h('em', {}, ` · ${names.join(', ')}`);
 }
 
-/** Returns the counts of some runs, such as “300 changed, 1 removed”. @param {import('./api.js').Commit[]} runs */
+/** Returns the counts of some runs, such as “300 changed, 1 removed”. @param {Commit[]} runs */
 export function summary(runs) {
   return Object.entries(words).flatMap(([action, word]) => {
     const sum = runs.reduce((before, run) => before + (run.counts?.[action] ?? 0), 0);
@@ -24,9 +26,15 @@ export function summary(runs) {
   }).join(', ');
 }
 
+/** Returns the counts of a run, and the first name that it touched. @param {Commit} run */
+export function headline(run) {
+  const [first, second] = run.changes ?? [];
+  return first ? `${summary([run])}: ${nameOf(first.path) || 'this folder'}${second ? ', …' : ''}` : 'no changes';
+}
+
 /** Says what has happened in a folder since a revision. @param {string} path @param {number} at */
 export async function summarySince(path, at) {
-  /** @type {import('./api.js').Commit[]} */
+  /** @type {Commit[]} */
   const later = [];
   let before = 0;
   do {
@@ -41,7 +49,7 @@ export async function summarySince(path, at) {
 
 /**
  * Returns a folder's row. Its changes are drawn when it is opened.
- * @param {import('./api.js').Commit | undefined} run @param {string} folder @param {Change[]} changes @param {boolean} open
+ * @param {Commit | undefined} run @param {string} folder @param {Change[]} changes @param {boolean} open
  */
 function folderRow(run, folder, changes, open) {
   const list = h('ul');

@@ -1,57 +1,41 @@
-// Bytes as text, in the encodings in which editors and spreadsheets save it.
-import { decodeAs, guessCodePage } from './codepage.js';
+// Bytes as text. Only Unicode can be recognized, so the reader names any other encoding.
+import { h } from './dom.js';
 
-/** @typedef {import('./codepage.js').CodePage} CodePage */
+/** The names that people know, by the labels of TextDecoder. */
+const encodings = Object.entries({
+  'windows-1252': 'Western (Windows-1252)', macintosh: 'Western (Macintosh)', 'windows-1250': 'Central European (Windows-1250)',
+  'iso-8859-2': 'Central European (ISO 8859-2)', 'windows-1254': 'Turkish (Windows-1254)', 'windows-1257': 'Baltic (Windows-1257)',
+  'windows-1251': 'Cyrillic (Windows-1251)', ibm866: 'Cyrillic (DOS 866)', 'koi8-u': 'Cyrillic (KOI8)', 'windows-1253': 'Greek (Windows-1253)',
+  'windows-1255': 'Hebrew (Windows-1255)', 'windows-1256': 'Arabic (Windows-1256)', 'windows-874': 'Thai (Windows-874)',
+  shift_jis: 'Japanese (Shift_JIS)', 'euc-jp': 'Japanese (EUC-JP)', gbk: 'Chinese (GBK)', big5: 'Chinese (Big5)', 'euc-kr': 'Korean (EUC-KR)',
+  'utf-8': 'Damaged UTF-8',
+});
 
-/** Returns the label of the form of Unicode that some bytes may be in. @param {Uint8Array} bytes */
-function unicodeForm(bytes) {
-  const mark = bytes[0] << 8 | bytes[1];
-  if (mark === 0xfffe) return 'utf-16le';
-  if (mark === 0xfeff) return 'utf-16be';
-
-  // Without a mark, UTF-16 shows by its ASCII characters, which are half zeros.
-  const start = bytes.subarray(0, 512);
-  /** @param {number} parity */
-  const zeros = parity => start.filter((byte, i) => byte === 0 && i % 2 === parity).length;
-  const many = Math.max(2, start.length / 4);
-  if (zeros(1) > many && zeros(0) === 0) return 'utf-16le';
-  if (zeros(0) > many && zeros(1) === 0) return 'utf-16be';
-  return 'utf-8';
-}
-
-/** Reports whether a text has control characters that no text file has. @param {string} text */
-const hasControls = text => [...text].some(character => character < '\t' || character > '\r' && character < '\x1a');
-
-/** @param {Uint8Array} bytes @param {boolean} cut */
-function isUTF8(bytes, cut) {
+/**
+ * Returns some bytes as text, or null if they are none.
+ * @param {Uint8Array} bytes @param {boolean} cut they are only the beginning of a file, and may end within a character
+ * @returns {{text: string, needsEncoding?: boolean} | null}
+ */
+export function decode(bytes, cut) {
+  const form = { 0xfffe: 'utf-16le', 0xfeff: 'utf-16be' }[bytes[0] << 8 | bytes[1]] ?? 'utf-8';
   try {
-    new TextDecoder('utf-8', { fatal: true }).decode(bytes, { stream: cut });
-    return true;
+    const text = new TextDecoder(form, { fatal: true }).decode(bytes, { stream: cut });
+    return text.includes('\0') ? null : { text };
   } catch {
-    return false;
+    if (bytes.some(byte => byte < 9 || byte > 13 && byte < 26)) return null; // no text has these control characters
+    return { text: new TextDecoder(sessionStorage.encoding ?? form).decode(bytes, { stream: cut }), needsEncoding: true };
   }
 }
 
-/** Reports whether a text that was read as UTF-8 is that, but for a few damaged bytes. @param {string} text */
-function mostlyUTF8(text) {
-  const beyondASCII = text.match(/[\u0080-\uffff]/g) ?? [];
-  return beyondASCII.filter(character => character === '\ufffd').length <= beyondASCII.length / 10;
-}
-
-/**
- * Returns some bytes as text, or null if they are none. The result has a code page unless they are Unicode.
- * @param {Uint8Array} bytes
- * @param {boolean} cut they are only the beginning of a file, and may end within a character
- * @param {CodePage} [chosen] takes the place of the guess
- * @returns {{text: string, codePage?: CodePage} | null}
- */
-export function decode(bytes, cut, chosen) {
-  const form = unicodeForm(bytes);
-  const text = new TextDecoder(form).decode(bytes, { stream: cut });
-  if (form !== 'utf-8') return hasControls(text) ? null : { text };
-  const marked = bytes[0] === 0xef && bytes[1] === 0xbb && bytes[2] === 0xbf;
-  if (marked || isUTF8(bytes, cut) || mostlyUTF8(text)) return text.includes('\0') ? null : { text };
-  if (hasControls(text)) return null;
-  const codePage = chosen ?? guessCodePage(bytes);
-  return { text: decodeAs(bytes, codePage, cut), codePage };
+/** Says that a text is not Unicode, and offers the encodings. The choice lasts as long as the tab. @param {() => unknown} redraw */
+export function encodingMenu(redraw) {
+  const menu = h('select', { 'aria-label': 'Encoding' }, ...encodings.map(([value, name]) => h('option', { value }, name)));
+  menu.value = sessionStorage.encoding ?? '';
+  menu.onchange = async () => {
+    const place = menu.closest('.preview, dialog');
+    sessionStorage.encoding = menu.value;
+    await redraw();
+    place?.querySelector('select')?.focus();
+  };
+  return h('label', { class: 'encoding' }, 'This is not UTF-8. Choose its encoding:', menu);
 }

@@ -1,6 +1,6 @@
 // Small helpers over the document. Text becomes text nodes: nothing that is stored
 // is ever read as markup.
-import { explain } from './errors.js';
+import { explain, isInterruption } from './errors.js';
 
 /** @typedef {Node | string | null | undefined | false} Child */
 
@@ -115,7 +115,35 @@ export function modal(question, ...children) {
   put(box, h('form', { method: 'dialog' }, h('h2', { id: 'question' }, question), ...children));
   box.returnValue = '';
   box.showModal();
-  return new Promise(resolve => { box.onclose = () => resolve(box.returnValue); });
+  // The form for logging in closes the dialog, and opens it again afterwards.
+  return new Promise(resolve => { box.onclose = () => { if (!box.open && $('login').hidden) resolve(box.returnValue); }; });
+}
+
+/** Says why a part of the page is missing. @param {unknown} error */
+export const failure = error => h('p', { class: isInterruption(error) ? 'notice interrupted' : 'notice' }, explain(error));
+
+export const faultLine = () => h('p', { class: 'bad', role: 'alert' });
+
+/**
+ * Returns a button that closes the dialog once its action has succeeded, so that a failure loses nothing that was typed.
+ * @param {string} label is also what the dialog returns @param {HTMLElement} fault @param {() => Promise<unknown>} action
+ */
+export function submitButton(label, fault, action, classes = 'primary') {
+  let isBusy = false;
+  const onclick = async event => {
+    event.preventDefault();
+    if (isBusy) return;
+    [isBusy, fault.textContent] = [true, ''];
+    try {
+      await action();
+      fault.closest('dialog')?.close(label);
+    } catch (error) {
+      fault.textContent = explain(error);
+      fault.scrollIntoView({ block: 'nearest' });
+    }
+    isBusy = false;
+  };
+  return h('button', { class: classes, onclick }, label);
 }
 
 export const cancelButton = () => h('button', { type: 'button', onclick: () => dialog('dialog').close('cancel') }, 'Cancel');
@@ -126,21 +154,23 @@ export async function confirmed(question, text, action, danger = false, warning 
   return await modal(question, warning, h('p', {}, text), h('div', { class: 'buttons' }, cancelButton(), yes)) === 'yes';
 }
 
-/** Returns what is wrong with the name of a file or folder; empty if nothing is. @param {string} name */
-export function nameFault(name) {
-  if (!name.trim()) return 'Type a name.';
-  if (name === '.' || name === '..') return `“${name}” cannot be a name.`;
-  return name.includes('/') ? 'A name cannot contain a slash.' : '';
+/** Throws unless a file or folder can have a name. @param {string} name */
+export function checkName(name) {
+  if (!name.trim()) throw new Error('Type a name.');
+  if (name === '.' || name === '..') throw new Error(`“${name}” cannot be a name.`);
+  if (name.includes('/')) throw new Error('A name cannot contain a slash.');
 }
 
-/** Asks for a name, and returns it, or null. @param {string} question @param {string} value @param {string} action */
-export async function askName(question, value, action) {
-  const fault = h('p', { class: 'bad', role: 'alert' });
-  const input = h('input', { 'aria-label': question, value, spellcheck: 'false', oninput: () => { fault.textContent = ''; } });
-  const onclick = event => { if ((fault.textContent = nameFault(input.value))) event.preventDefault(); };
-  const closed = modal(question, input, fault, h('div', { class: 'buttons' }, cancelButton(), h('button', { class: 'primary', value: 'yes', onclick }, action)));
+/**
+ * Asks for a name until use accepts one.
+ * @param {string} question @param {string} value @param {string} action @param {(name: string) => Promise<void>} use @param {Child} [note]
+ */
+export function askName(question, value, action, use, note) {
+  const fault = faultLine(), input = h('input', { 'aria-label': question, value, spellcheck: 'false', oninput: () => put(fault) });
+  const submit = submitButton(action, fault, () => { checkName(input.value); return use(input.value); });
+  const closed = modal(question, input, note, fault, h('div', { class: 'buttons' }, cancelButton(), submit));
   input.setSelectionRange(0, value.lastIndexOf('.') > 0 ? value.lastIndexOf('.') : value.length);
-  return await closed === 'yes' ? input.value : null;
+  return closed;
 }
 
 const kinds = {

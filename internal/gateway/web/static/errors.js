@@ -29,19 +29,23 @@ const sentences = {
 };
 
 /** Reports whether an error says that no server answered, or only a proxy. @param {unknown} error */
-export const isUnreachable = error => error instanceof Problem && (error.http === 0 || !error.status && error.http >= 502);
+export const isUnreachable = error =>
+  (error instanceof Problem ? error.http === 0 || !error.status && error.http >= 502 : error instanceof Error && error.name === 'TimeoutError');
+
+/** Reports whether an error ends with an outage or a new login. @param {unknown} error */
+export const isInterruption = error => isUnreachable(error) || error instanceof Problem && error.http === 401;
 
 /** Gives a message its capital and period. @param {string} text */
 export const sentence = text => `${text.charAt(0).toUpperCase()}${text.slice(1)}${text.endsWith('.') ? '' : '.'}`;
 
 /** Returns what to tell of an error. A plain Error is the page's own, and is a sentence already. @param {unknown} error */
 export function explain(error) {
+  if (isUnreachable(error)) return 'The server cannot be reached.';
   if (!(error instanceof Problem)) {
     if (error instanceof Error && error.name === 'Error') return error.message;
     console.error(error);
     return 'Something went wrong on this page. Reload it and try again.';
   }
-  if (isUnreachable(error)) return 'The server cannot be reached.';
   if (error.message.endsWith('may not read that attribute')) return 'You may not read that attribute.';
   const quoted = error.message.match(/"((?:[^"\\]|\\.)*)"/)?.[1].replace(/\\(["\\])/g, '$1').split('/').at(-1);
   const known = sentences[error.http === 413 ? 'too_large' : error.code] ?? sentences[error.status];

@@ -1,100 +1,100 @@
-// A field that edits an attribute's value, and keeps its type. A list is edited as chips.
-import { h } from './dom.js';
+// A field that edits an attribute's value. The server reads the typed text, and the field shows how. A list is edited as chips.
+import { client, inZone, zone } from './api.js';
+import { h, when } from './dom.js';
+import { explain } from './errors.js';
 import { icon } from './icons.js';
-import { checkNumber, elementsOf, unquoted } from './typed.js';
-import { dateKindOf, isNumber, isObject, isScalar, shownText, textOf, valueOf } from './values.js';
+import { elementsOf, partsOf, unquoted } from './typed.js';
+import { dateKindOf, isScalar, parse, shownText, textOf, valueOf } from './values.js';
 
-/** @typedef {import('./typed.js').ServerType} ServerType */
-/** @typedef {{value: unknown, type?: ServerType}} Edited type applies to the value's text, or to the texts in a list */
-
-/** @param {unknown} value @returns {ServerType | undefined} */
-function serverTypeOf(value) {
-  if (typeof value === 'boolean') return 'boolean';
-  return isNumber(value) ? 'number' : dateKindOf(value);
-}
+const days = new Intl.DateTimeFormat([], { dateStyle: 'long', timeZone: 'UTC' });
 
 /** @param {unknown} value @returns {value is unknown[]} */
 const isList = value => Array.isArray(value) && value.every(isScalar);
 
 /** Returns the text to edit. A time with a zone is in the browser's. @param {unknown} value */
 function editableText(value) {
-  if (dateKindOf(value) !== 'time') return textOf(value);
+  if (dateKindOf(value) !== 'time') return /^["[{]/.test(textOf(value)) ? JSON.stringify(value) : textOf(value);
   const time = new Date(String(value));
   time.setUTCMinutes(time.getUTCMinutes() - time.getTimezoneOffset());
-  return time.toISOString().replace('T', ' ').replace(/(\.000)?Z$/, '');
+  return time.toUTCString().slice(5, -4); // the server would keep ISO 8601 as it is, without the zone
 }
 
-/** Returns typed JSON that is of the same kind as an object or an array. @param {string} text @param {unknown} model @param {string} name */
-function structureLike(text, model, name) {
-  const value = valueOf(text);
-  if (isObject(model) ? isObject(value) : Array.isArray(value)) return value;
-  throw new Error(`“${name}” holds ${isObject(model) ? 'an object, such as {"pages": 3}' : 'an array, such as [{"page": 1}]'}. Write it in JSON.`);
+/** Returns a value's type, and what it stands for. @param {unknown} value */
+function describe(value) {
+  const dateKind = dateKindOf(value), text = textOf(value);
+  if (dateKind) return dateKind === 'date' ? `date, ${days.format(new Date(text))}` : `time, ${when(text)}`;
+  if (!isScalar(value)) return Array.isArray(value) ? 'list' : 'object';
+  return typeof value === 'string' ? 'text' : `${typeof value === 'boolean' ? 'boolean' : 'number'}, ${JSON.stringify(value)}`;
 }
 
 export class ValueField {
+  isLabels = false; // which are a list of texts, whatever was stored
   /** @type {unknown[]} The chips of a list. */
   #elements;
   #chips = h('span', { class: 'chips' });
+  #reading = h('span', { 'aria-live': 'polite' });
+  #asText = h('input', { type: 'checkbox', onchange: () => this.showReading() });
+  #choice = h('label', { hidden: true }, this.#asText, 'Keep as text');
+  #asked = 0; // only the last reading is shown
 
   /** @param {string} label @param {unknown} stored null for a new attribute */
   constructor(label, stored) {
     this.stored = stored;
-    /** A value of the type that the field keeps; null for any type. */
-    this.model = stored;
     this.#elements = isList(stored) ? [...stored] : [];
     const text = stored === null || isList(stored) ? '' : editableText(stored);
     this.input = h('input', {
       'aria-label': label, placeholder: isList(stored) ? 'Add, then Enter' : 'Value', value: text, spellcheck: 'false',
-      onkeydown: (/** @type {KeyboardEvent} */ event) => this.#key(event),
+      oninput: () => this.showReading(), onkeydown: (/** @type {KeyboardEvent} */ event) => this.#key(event),
     });
-    this.element = h('div', { class: 'value' }, this.#chips, this.input);
+    this.element = h('div', { class: 'value' }, this.#chips, this.input, h('small', {}, this.#reading, this.#choice));
     this.#drawChips();
   }
 
   get isEmpty() { return !this.input.value && this.#elements.length === 0; }
 
-  get isUnchanged() {
+  get #isList() { return this.isLabels || isList(this.stored); }
+
+  /** Returns the value. It throws if the text is unclear. */
+  async read() {
     const hasSameElements = !isList(this.stored) || JSON.stringify(this.#elements) === JSON.stringify(this.stored);
-    return this.stored !== null && hasSameElements && this.input.value === this.input.defaultValue;
+    if (this.stored !== null && hasSameElements && this.input.value === this.input.defaultValue) return this.stored;
+    const elements = [...this.#elements], typed = await this.#readTyped();
+    if (!this.#isList && elements.length === 0) return typed[0];
+    for (const one of typed) if (typeof one !== 'string' || !elements.includes(one)) elements.push(one); // numbers may repeat, but labels do not
+    return elements;
   }
 
-  /** The type that all elements of the model have. */
-  get #elementType() {
-    const types = new Set([this.model].flat().map(serverTypeOf));
-    return types.size === 1 ? [...types][0] : undefined;
-  }
-
-  /** Returns the value. It throws if the text is unclear, or cannot have the model's type. @param {string} name @returns {Edited} */
-  read(name) {
-    if (this.isUnchanged) return { value: this.stored };
-    if (isList(this.model) || this.#elements.length > 0) {
-      this.#addTyped();
-      for (const element of this.#elements) if (typeof element === 'string' && this.#elementType === 'number') checkNumber(element, name);
-      return { value: [...this.#elements], type: this.#elementType };
-    }
+  /** Returns the value, or the elements, that the typed text stands for. @returns {Promise<unknown[]>} */
+  async #readTyped() {
     const text = this.input.value;
-    if (isNumber(this.model ?? valueOf(text))) checkNumber(text, name);
-    const isNewStructure = this.stored === null && !isScalar(valueOf(text));
-    if (this.model === null || isNewStructure || unquoted(text) !== null) return { value: valueOf(text) };
-    if (!isScalar(this.model)) return { value: structureLike(text, this.model, name) };
-    return { value: text, type: serverTypeOf(this.model) };
+    if (this.isLabels || this.#isList && Array.isArray(valueOf(text))) return elementsOf(text);
+    const texts = this.#isList ? partsOf(text) : [text];
+    if (this.#asText.checked || texts.length === 0) return texts.map(unquoted);
+    return (await inZone(() => client.values(texts, zone))).map(({ json = '', problem }, i) => {
+      if (problem) throw new Error(`${texts[i].trim()} ${problem}.`);
+      return parse(json);
+    });
   }
 
-  /** @param {KeyboardEvent} event */
-  #key(event) {
-    if (event.key !== 'Enter' || event.isComposing || !isList(this.model) || !this.input.value) return;
+  /** Says beneath the field how its text is read, and offers to keep the text instead. */
+  async showReading() {
+    const asked = ++this.#asked, isTyped = !this.isLabels && this.input.value !== this.input.defaultValue;
+    const [textContent, className] = !isTyped ? ['', ''] : await this.#readTyped().then(all => [all.map(describe).join('; '), ''], error => [explain(error), 'bad']);
+    if (asked !== this.#asked) return;
+    Object.assign(this.#reading, { textContent, className });
+    this.#choice.hidden = !textContent || textContent === 'text' && !this.#asText.checked;
+  }
+
+  /** Turns the typed text into chips. @param {KeyboardEvent} event */
+  async #key(event) {
+    const text = this.input.value;
+    if (event.key !== 'Enter' || event.isComposing || !this.#isList || !text) return;
     event.preventDefault(); // a second Enter saves
-    this.#addTyped();
-  }
-
-  /** Turns the typed text into chips. */
-  #addTyped() {
-    const type = this.#elementType;
-    for (const element of elementsOf(this.input.value, type)) {
-      if (type || !this.#elements.includes(element)) this.#elements.push(element); // numbers may repeat, but labels do not
-    }
-    this.input.value = '';
+    const elements = await this.read().catch(() => null); // the reading says why
+    if (!isList(elements) || text !== this.input.value) return;
+    [this.#elements, this.input.value] = [[...elements], ''];
     this.#drawChips();
+    this.showReading();
   }
 
   #drawChips() {

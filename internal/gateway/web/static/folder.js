@@ -3,11 +3,11 @@ import * as actions from './actions.js';
 import { Problem, client } from './api.js';
 import { $, attempt, coalesced, field, h, kindOf, leave, put, say } from './dom.js';
 import { save, saveFolder, saveSome } from './download.js';
-import { explain, isUnreachable } from './errors.js';
+import { explain, isInterruption } from './errors.js';
 import { List, absentFrom } from './list.js';
 import { crumbs } from './picker.js';
 import { showReading } from './reading.js';
-import { search } from './search.js';
+import { excludedFolders, search } from './search.js';
 import * as sources from './sources.js';
 import { addressOf, editable, enter, go, join, nameOf, open, parentOf, place, user, within } from './state.js';
 import { view, viewPhotos } from './viewer.js';
@@ -36,6 +36,12 @@ function openItem(item) {
   else open(item.path, true);
 }
 
+/** Renames a row, which stays the active one. @param {string} path */
+async function rename(path) {
+  wanted = await actions.rename(path, seen());
+  if (wanted) refresh();
+}
+
 /** @type {List} */
 const list = new List({
   open: openItem,
@@ -45,7 +51,7 @@ const list = new List({
     if (key === 'Backspace') return place.path && enter(parentOf(place.path));
     if (!editable()) return;
     if (key === 'Delete' && list.chosen.size) return withSelection(actions.remove);
-    return item && attempt(() => (key === 'Delete' ? actions.remove([item.path], recheckHere()) : actions.rename(item.path)));
+    return item && attempt(() => (key === 'Delete' ? actions.remove([item.path], seen()) : rename(item.path)));
   },
   moved: coalesced(() => { // open details follow the active row
     const item = list.item(list.active);
@@ -85,7 +91,7 @@ function emptiness() {
 /** Draws what depends on the place and the user alone. */
 function drawFrame() {
   put($('crumbs'), ...crumbs(place.path, path => ({ href: addressOf(path) })));
-  document.title = `${nameOf(place.path) || 'Home'} – Stardust`;
+  document.title = `${nameOf(place.path) || user.home} – Stardust`;
   for (const element of document.querySelectorAll('.write')) element.toggleAttribute('hidden', !editable());
   $('past').hidden = $('deleted').hidden = user.link;
   $('deleted').setAttribute('aria-pressed', String(place.deleted));
@@ -168,7 +174,10 @@ async function load(keep = false) {
   loading.abort();
   const { signal } = loading = new AbortController(), part = { offset: keep ? list.offset : 0, find: keep ? wanted : place.open, signal };
   const slow = setTimeout(() => { if (!keep && !signal.aborted) { clear(); note('Loading…'); } }, 200);
-  if (!keep) list.clear();
+  if (!keep) {
+    list.clear();
+    shownRevision = 0;
+  }
   if (!keep && field('query').value.trim() !== place.query) field('query').value = place.query;
   drawFrame();
   try {
@@ -185,7 +194,7 @@ async function load(keep = false) {
     note(!list.count && emptiness());
   } catch (error) {
     clearTimeout(slow); // or it would replace the explanation while the history is read
-    if (signal.aborted || keep && isUnreachable(error)) return; // the banner says that it may be out of date
+    if (signal.aborted || keep && isInterruption(error)) return; // the banner says that it may be out of date
     const absent = error instanceof Problem && error.http === 404 && error.code !== 'forgotten', seen = keep ? shownRevision : 0;
     clear();
     drawHead();
@@ -243,28 +252,30 @@ export function changed(commit) {
   refresh();
 }
 
-/** Returns what leaves out the paths that the present search has ceased to find. @returns {actions.Recheck} */
-function recheckHere() {
-  const searched = { ...place };
-  return async paths => {
-    if (!searched.query || searched.at || searched.deleted) return paths;
+/** Returns what the list shows, for an action on it. @returns {actions.Seen} */
+export function seen() {
+  const searched = { ...place }, revision = place.at ? 0 : shownRevision;
+  if (!searched.query || searched.at || searched.deleted) return { revision };
+  /** @param {string[]} paths */
+  const stillFound = async paths => {
     // The list lags behind the commits, so the server is asked anew.
     const { source, items } = await search(searched, order(), { offset: 0, find: '', signal: new AbortController().signal }, byAttribute);
     const absent = await absentFrom(source, paths, items);
     if (absent.size === paths.length) throw new Error('Nothing was changed, since the search no longer finds what you selected.');
     return paths.filter(path => !absent.has(path));
   };
+  return { revision, stillFound, excludedFolders: () => excludedFolders(searched) };
 }
 
 /**
  * Does something with the selection, which ends if that returns true.
- * @param {(paths: string[], recheck: actions.Recheck) => Promise<boolean | void>} action
+ * @param {(paths: string[], seen: actions.Seen) => Promise<boolean | void>} action
  */
 function withSelection(action) {
   return attempt(async () => {
-    const recheck = recheckHere();
+    const shown = seen();
     const paths = await list.selection();
-    if (paths.length && await action(paths, recheck)) list.clear();
+    if (paths.length && await action(paths, shown)) list.clear();
   });
 }
 

@@ -1,8 +1,9 @@
 // Share links: the dialog that makes one, and the list of those that work.
 import { revoke, share, shares } from './api.js';
-import { cancelButton, facts, h, modal, put, say, when } from './dom.js';
+import { cancelButton, count, facts, faultLine, h, modal, put, when } from './dom.js';
 import { explain } from './errors.js';
-import { nameOf } from './state.js';
+import { recheck } from './seen.js';
+import { join, nameOf, user, within } from './state.js';
 
 const hour = 3600, day = 24 * hour;
 const lives = { 'in an hour': hour, 'in a day': day, 'in a week': 7 * day, 'in 30 days': 30 * day, 'in a year': 365 * day };
@@ -25,47 +26,47 @@ export async function showLinks() {
     h('div', { class: 'buttons' }, h('button', { class: 'primary', autofocus: true }, 'Done')));
 }
 
-/**
- * Makes a link and offers it. A link that nobody has copied does not outlast its dialog, unless Done says so.
- * @param {string} path @param {number} at
- */
-export async function shareDialog(path, at) {
+/** Returns a line that will say how many links end if some paths move. @param {string[]} paths */
+export function endingLinks(paths) {
+  const line = h('p', { class: 'bad' });
+  if (user.name) shares().then(links => {
+    const { length } = links.filter(({ at, target }) => !at && paths.some(path => within(join(target), path)));
+    put(line, length > 0 && `This ends ${count(length, 'share link')}.`);
+  }, () => {}); // the move says what is wrong
+  return line;
+}
+
+/** Asks how long a link is to last, makes it, and offers it. @param {string} path @param {number} at @param {import('./seen.js').Seen} seen */
+export async function shareDialog(path, at, seen) {
   const others = (await shares()).filter(other => other.target === `/${path}`);
-  let link = await share(path, at, lives['in a week']), copied = false, replacing = Promise.resolve();
-  const input = h('input', { readonly: true, 'aria-label': 'Link', onclick: () => input.select(), oncopy: () => { copied = true; } });
-  const until = h('span', { class: 'soft' }), fault = h('p', { class: 'bad', role: 'alert' }), copy = h('button', { type: 'button', class: 'primary' }, 'Copy');
+  const input = h('input', { readonly: true, hidden: true, 'aria-label': 'Link', onclick: () => input.select() });
   const expiry = h('select', { id: 'expiry' }, ...Object.entries(lives).map(([text, seconds]) => h('option', { value: seconds, selected: seconds === 7 * day }, text)));
-  const earlier = h('div', { class: 'earlier' });
-  const draw = () => {
-    [input.value, until.textContent, copy.textContent] = [new URL(link.path, location.href).href, when(link.expires), 'Copy'];
-    put(earlier, ...(others.length ? [h('h3', {}, 'Other links to it'), listOf(others, false)] : []));
-  };
-  copy.onclick = async () => {
-    await replacing;
+  const advice = h('p'), fault = faultLine(), close = cancelButton(), button = h('button', { type: 'button', class: 'primary' }, 'Make link');
+  const copy = async () => {
     input.select();
     try { await navigator.clipboard.writeText(input.value); } catch { // which needs HTTPS and a permission
       if (!document.execCommand('copy')) return put(fault, 'This browser does not let the page copy. The link is selected: copy it yourself.');
     }
-    [copied, copy.textContent] = [true, 'Copied'];
+    put(button, 'Copied');
   };
-  expiry.onchange = () => {
-    replacing = replacing.then(async () => {
-      const old = link, handedOut = copied;
-      [link, copied, fault.textContent] = [await share(path, at, Number(expiry.value)), false, ''];
-      if (handedOut) others.push(old);
-      draw();
-      if (!handedOut) await revoke(old.id);
-    }).catch(error => { fault.textContent = explain(error); });
+  button.onclick = async () => {
+    button.disabled = expiry.disabled = true;
+    try {
+      await recheck([path], seen);
+      const link = await share(path, at, Number(expiry.value));
+      if (!input.closest('dialog[open]')) await revoke(link.id); // it was canceled meanwhile
+      [input.value, input.hidden, button.onclick] = [new URL(link.path, location.href).href, false, copy];
+      [button.textContent, close.textContent, fault.textContent] = ['Copy', 'Done', ''];
+      put(advice, `It works until ${when(link.expires)}. Copy it now: it cannot be shown again.`);
+      input.select();
+      input.scrollLeft = 0;
+    } catch (error) {
+      [expiry.disabled, fault.textContent] = [false, explain(error)];
+    }
+    button.disabled = false;
   };
-  draw();
-  const closed = modal(`Share ${nameOf(path)}`, h('p', {}, `Anyone with this link can read it${at ? ', as it was at this revision' : ''}. Copy it now: it cannot be shown again.`),
-    h('div', { class: 'line' }, input, copy), h('div', { class: 'line' }, h('label', { for: 'expiry' }, 'Expires'), expiry, until), fault, earlier,
-    h('div', { class: 'buttons' }, cancelButton(), h('button', { value: 'done' }, 'Done')));
-  input.select();
-  input.scrollLeft = 0;
-  const how = await closed;
-  await replacing;
-  if (how === 'done' || copied && how !== 'cancel') return;
-  await revoke(link.id);
-  say('The link was revoked');
+  await modal(`Share ${nameOf(path)}`,
+    h('p', {}, `Anyone with the link can read it, ${at ? 'as it was at this revision' : 'also after later changes'}. Visitors see no other version.`),
+    h('div', { class: 'line' }, h('label', { for: 'expiry' }, 'Expires'), expiry), input, advice, fault,
+    others.length > 0 && h('div', {}, h('h3', {}, 'Other links to it'), listOf(others, false)), h('div', { class: 'buttons' }, close, button));
 }

@@ -56,7 +56,8 @@ export class List {
   drawn = new Map(); // rows by what they show: one that stays keeps the click that is under way
   under = new Set();
   active = -1;
-  from = -1;
+  from = -1; // the row at which a range begins
+  beforeRange = null; // what was selected besides that range, while Shift moves its end
   selecting = null;
   pruning = null;
   hasMoved = false; // a key has made a row active that the handlers have not been told of
@@ -93,7 +94,7 @@ export class List {
       this.active = active;
       if (this.chosen.size) this.prune(items);
     } else {
-      Object.assign(this, { active: -1, from: -1, chosen: new Set(), selecting: null });
+      Object.assign(this, { active: -1, from: -1, beforeRange: null, chosen: new Set(), selecting: null });
       this.grid.scrollTop = 0;
     }
     this.draw();
@@ -102,10 +103,10 @@ export class List {
 
   // prune unselects what is gone.
   prune(atHand) {
-    const { source, chosen } = this;
-    this.pruning = absentFrom(source, chosen, atHand).then(absent => {
+    const { source } = this;
+    this.pruning = absentFrom(source, this.chosen, atHand).then(absent => {
       if (source !== this.source) return;
-      for (const path of absent) chosen.delete(path);
+      for (const path of absent) for (const paths of [this.chosen, this.beforeRange]) paths?.delete(path);
       this.on.selected();
     }, this.on.failed);
   }
@@ -198,12 +199,21 @@ export class List {
   // pick selects a row or takes that back; with a range, all from the last on.
   pick(i, range) {
     const path = this.item(i)?.path;
-    if (range && this.from >= 0) this.select(Math.min(i, this.from), Math.max(i, this.from) + 1);
-    else if (path && !this.chosen.delete(path)) this.chosen.add(path);
-    this.from = this.active = i;
+    if (range && this.from >= 0) this.endRange(i);
+    else {
+      if (path && !this.chosen.delete(path)) this.chosen.add(path);
+      [this.from, this.beforeRange] = [i, null];
+    }
+    this.active = i;
     this.grid.focus({ preventScroll: true });
     this.draw();
     this.on.selected();
+  }
+
+  // endRange lets the range end at a row, so it may also shrink.
+  endRange(i) {
+    this.chosen = new Set(this.beforeRange ??= this.chosen);
+    this.select(Math.min(i, this.from), Math.max(i, this.from) + 1);
   }
 
   // select selects rows, whether or not they are in memory.
@@ -229,7 +239,7 @@ export class List {
   }
 
   clear() {
-    Object.assign(this, { from: -1, chosen: new Set(), selecting: null });
+    Object.assign(this, { from: -1, beforeRange: null, chosen: new Set(), selecting: null });
     this.draw();
     this.on.selected();
   }
@@ -250,7 +260,10 @@ export class List {
       const before = this.active;
       this.hasMoved = true;
       this.go(to);
-      if (event.shiftKey && before >= 0) this.select(Math.min(before, this.active), Math.max(before, this.active) + 1);
+      if (event.shiftKey && before >= 0) {
+        if (!this.beforeRange) this.from = before;
+        this.endRange(this.active);
+      } else this.beforeRange = null;
     } else if (event.key === 'Enter' && item) (item.restore ?? this.on.open)(item);
     else if (event.key === ' ' && item) this.pick(this.active, event.shiftKey);
     else if (event.key === 'i' && item && !item.restore) this.on.choose(item);

@@ -1,9 +1,7 @@
 // Which failed uploads are tried again, and when.
+import { access, probeTime } from './api.js';
 import { isUnreachable } from './errors.js';
-import { user } from './state.js';
 import { Problem, Stardust } from './vendor/stardust.js';
-
-const probeTime = 10_000; // in milliseconds
 
 // The page's own client would lock the page again if a refusal arrived just after a login.
 const probe = new Stardust(new URL('.', location.href).href);
@@ -18,9 +16,8 @@ export function mayPass(error) {
 /** Returns what all uploads have to wait for; empty if nothing. @param {AbortSignal} signal */
 export async function obstacle(signal) {
   try {
-    const answer = await probe.request('v1/info', { signal: AbortSignal.any([signal, AbortSignal.timeout(probeTime)]) });
-    const { name = '' } = await answer.json();
-    return name === user.name ? '' : 'you log in';
+    await probe.request('v1/info', { headers: access, signal: AbortSignal.any([signal, AbortSignal.timeout(probeTime)]) });
+    return '';
   } catch (error) {
     return error instanceof Problem && error.http === 401 ? 'you log in' : 'the server is back';
   }

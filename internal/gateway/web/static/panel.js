@@ -1,15 +1,15 @@
 // What is known of one file or folder: a preview, its versions, its chunks.
 import * as actions from './actions.js';
 import { client } from './api.js';
-import { attributeChanges, drawAttributes } from './attributes.js';
+import { attributeChanges, drawAttributes, lostAttributes } from './attributes.js';
 import { compare } from './diff.js';
-import { $, h, put, attempt, count, facts, kindOf, leave, say, size, when } from './dom.js';
+import { $, h, put, attempt, confirmed, count, dialog, facts, failure, kindOf, leave, say, size, when } from './dom.js';
 import { save, saveFolder } from './download.js';
-import { explain } from './errors.js';
 import { enlarge } from './folder.js';
 import { iconButton } from './icons.js';
 import { shareDialog } from './links.js';
 import { preview } from './preview.js';
+import { locate } from './seen.js';
 import { drawSharing } from './sharing.js';
 import { editable, go, join, nameOf, open, place, user, within } from './state.js';
 import { view } from './viewer.js';
@@ -47,8 +47,12 @@ export function show(...children) {
 }
 
 // tell says in the open details what somebody did to what they show. They stay as they
-// are until they are asked for again: somebody may be reading.
+// are until they are asked for again: somebody may be reading. But a visitor must not keep what the owner took back.
 function tell(text, path) {
+  if (user.link) {
+    dialog('wide').close();
+    return details(shown.path);
+  }
   const { kind } = shown, again = () => (path === place.open ? details(path) : open(path, kind === 'file'));
   $('panel').querySelector('.banner')?.remove();
   $('panel').querySelector('.title').after(h('p', { class: 'banner', role: 'status' }, h('span', {}, text), path !== undefined && h('button', { onclick: again }, 'Show')));
@@ -62,8 +66,9 @@ export function changed(commit) {
   else if (commit.more || commit.changes.some(({ path, from = path }) => within(shown.path, join(path)) || within(shown.path, join(from)))) catchUp(by);
 }
 
-// catchUp tells if the path has something else now than is shown.
+// catchUp tells if the path has something else now than is shown, and reads again what an outage has kept away.
 export async function catchUp(by = '') {
+  if ($('panel').querySelector('.interrupted')) return details(place.open);
   const mine = shown;
   if (!mine || place.at) return;
   const now = await client.listing(mine.path, { limit: 1 }).then(({ node }) => node, error => (error.http === 404 ? null : mine));
@@ -82,21 +87,39 @@ export async function catchUp(by = '') {
 async function redrawAttributes(mine, revision) {
   if (!mine.path || user.link) return;
   mine.revision = revision;
-  drawAttributes($('panel').querySelector('.attributes'), mine.path, 0);
+  drawAttributes($('panel').querySelector('.attributes'), mine.path, 0, { revision: mine.read });
   const all = await client.history(mine.path).catch(() => null); // the listed versions still hold
   if (all && mine === shown && mine.revision === revision) listVersions($('panel').querySelector('.versions'), mine.path, all.reverse(), firstVersions);
 }
 
-function tools(path, node) {
-  const { at } = place, tool = (name, label, action, classes = '') => iconButton(name, label, () => attempt(action), `quiet ${classes}`);
+// restoreVersion gives the file that had a path at a revision the content and the attributes of one version.
+async function restoreVersion(path, revision, version, moment) {
+  let to, exact;
+  for (let agreed = ''; ;) { // things may change while the question is open
+    [to] = await locate([path], { revision });
+    exact = await client.listing(to, { limit: 1 }).then(({ node }) => node.kind === 'file', error => (error.http === 404 ? false : Promise.reject(error)));
+    const lost = exact ? await lostAttributes(to, version) : [];
+    const warning = h('p', {}, to !== path && `It is /${to} now. `, lost.length > 0 && 'It loses these later attributes:', ...lost);
+    if (warning.textContent === agreed) break;
+    if (!await confirmed(`Restore ${nameOf(path)}?`, 'Its present state stays among its versions.', 'Restore', false, warning)) return;
+    agreed = warning.textContent;
+  }
+  await (version.path === to ? client.restore([to], version.at, { exact }) : client.copy({ from: version.path, at: version.at, to, replace: true, exact }));
+  say(`Restored as it was ${moment}`);
+  if (place.open === path && !place.at) await (to === path ? details(path) : open(to, true));
+}
+
+function tools(path, node, revision) {
+  const seen = { revision: place.at ? 0 : revision };
+  const { at } = place, tool = (name, label, action, classes = '') => iconButton(name, label, ({ detail: clicks }) => clicks < 2 && attempt(action), `quiet ${classes}`);
   return h('div', { class: 'tiles' },
     tool('download', 'Download', () => (node.kind === 'file' ? save : saveFolder)(path, at), 'main'),
-    user.name && !user.link ? tool('link', 'Share', () => shareDialog(path, at)) : null,
-    at && user.write ? tool('restore', 'Restore', () => actions.restore([path], at)) : null,
-    editable() && tool('rename', 'Rename', () => actions.rename(path)),
-    editable() && tool('move', 'Move', () => actions.move([path])),
-    user.write && tool('copy', 'Copy', () => actions.copy([path])),
-    editable() && tool('trash', 'Delete', () => actions.remove([path]), 'danger'));
+    user.name && !user.link ? tool('link', 'Share', () => shareDialog(path, at, seen)) : null,
+    at && user.write ? tool('restore', 'Restore', () => (node.kind === 'file' ? restoreVersion(path, at, { path, at }, `at revision ${at}`) : actions.restore([path], at))) : null,
+    editable() && tool('rename', 'Rename', () => actions.rename(path, seen)),
+    editable() && tool('move', 'Move', () => actions.move([path], seen)),
+    user.write && tool('copy', 'Copy', () => actions.copy([path], seen)),
+    editable() && tool('trash', 'Delete', () => actions.remove([path], seen), 'danger'));
 }
 
 // details shows the file or folder at a path, at the place's revision.
@@ -104,25 +127,25 @@ export async function details(path) {
   const { at } = place, waiting = title(nameOf(path));
   show(waiting);
   let listing;
-  try { listing = await client.listing(path, { at, limit: 1 }); } catch (error) { return waiting.after(h('p', { class: 'notice' }, explain(error))); }
+  try { listing = await client.listing(path, { at, limit: 1 }); } catch (error) { return waiting.after(failure(error)); }
   if (!waiting.isConnected) return;
-  const { node } = listing, isFile = node.kind === 'file', file = { path, at, name: node.name, size: node.size, symlink: node.symlink };
+  const { node } = listing, isFile = node.kind === 'file', file = { path, at, name: node.name, size: node.size, symlink: node.symlink, revision: node.revision };
   const versions = h('ul', { class: 'entries versions', 'aria-label': 'Versions' }), sharing = h('div', { class: 'sharing' });
   const attributes = h('section', { class: 'attributes' });
   const figures = [['Size', isFile && count(node.size, 'byte')], ['Revision', String(node.revision)], ['SHA-256', node.digest?.['#sha256']]].filter(([, value]) => value);
   show(title(node.name, facts(node.symlink && 'Symbolic link', isFile ? size(node.size) : count(listing.count, 'item'), when(node.modified))),
     isFile && h('div', { class: 'frame', onclick: event => { if (event.target.matches('.preview > img')) enlarge(file); } },
       preview(file), iconButton('expand', 'Large view', () => enlarge(file), 'bare expand')),
-    tools(path, node), attributes, !user.link && h('h3', {}, 'Versions'), versions, sharing,
+    tools(path, node, listing.revision), attributes, !user.link && h('h3', {}, 'Versions'), versions, sharing,
     h('dl', { class: 'facts' }, ...figures.flatMap(([key, value]) => [h('dt', {}, key), h('dd', {}, value)])));
   shown = { ...node, path, read: listing.revision };
   if (user.link) return isFile && drawSharing(sharing, path, [node], { at, whole: false });
-  if (path) drawAttributes(attributes, path, at);
+  if (path) drawAttributes(attributes, path, at, { revision: listing.revision });
   try {
     const all = (await client.history(path, at)).reverse();
     listVersions(versions, path, all, firstVersions);
     if (isFile) await drawSharing(sharing, path, all.filter(version => version.kind === 'file' && version.since <= listing.revision), { at, whole: user.whole });
-  } catch (error) { put(versions, h('li', {}, explain(error))); }
+  } catch (error) { put(versions, h('li', {}, failure(error))); }
 }
 
 const content = version => version?.digest?.['#sha256'];
@@ -133,18 +156,13 @@ function listVersions(list, path, all, most) {
     const older = all[i + 1], file = { path: join(version.path), at: version.since, name: version.name, size: version.size };
     const date = when(version.time) || `Revision ${version.since}`, current = !all[0].until && join(all[0].path) === path ? all[0] : null;
     const button = (label, action) => h('button', { onclick: () => attempt(action) }, label);
-    const restore = async () => {
-      await (file.path === path ? client.restore([path], file.at) : client.copy({ from: file.path, at: file.at, to: path, replace: true }));
-      say(`Restored as it was on ${date}`);
-      if (place.open === path) await details(path);
-    };
     return h('li', {},
       h('span', { title: `Revision ${version.since}` }, date,
         h('small', {}, version === current && h('em', {}, 'Current '), facts(version.author && `by ${version.author}`, size(version.size), content(older) && content(older) === content(version) && 'same content', path && file.path !== path && `as ${version.name === nameOf(path) ? version.path : version.name}`)),
         older && attributeChanges(older, version)),
       version.kind === 'file' && h('span', { class: 'buttons' },
-        user.write && content(version) !== content(current) && button('Restore', restore),
-        content(older) && content(older) !== content(version) && kindOf(version.name) === 'text' && button('Diff', () => compare(version.name, older, version)),
+        user.write && version !== current && button('Restore', () => restoreVersion(path, shown.read, file, `on ${date}`)),
+        content(older) && content(older) !== content(version) && ['text', ''].includes(kindOf(version.name)) && button('Diff', () => compare(version.name, older, version)),
         button('View', () => view(file, facts(date, version.author && `by ${version.author}`))), button('Save', () => save(file.path, file.at))));
   }), all.length > most && h('li', {}, h('button', { class: 'link', onclick: () => listVersions(list, path, all, most + 200) }, `${count(all.length - most, 'earlier version')}…`)));
 }

@@ -1,16 +1,16 @@
 // A dialog for choosing a folder.
 import { client, makeFolder } from './api.js';
-import { cancelButton, h, modal, nameFault, put } from './dom.js';
+import { cancelButton, checkName, faultLine, h, modal, put, submitButton } from './dom.js';
 import { explain } from './errors.js';
 import { icon, iconButton } from './icons.js';
-import { join, parentOf } from './state.js';
+import { join, parentOf, user } from './state.js';
 
 const pageSize = 200;
 
 /** Returns links to a folder and those above it. @param {string} path @param {(path: string) => object} attributes */
 export function crumbs(path, attributes) {
   const names = path.split('/').filter(Boolean);
-  return ['Home', ...names].flatMap((name, i) => [
+  return [user.home, ...names].flatMap((name, i) => [
     i > 0 && icon('right'),
     h('a', { ...attributes(names.slice(0, i).join('/')), title: name, 'aria-current': i === names.length && 'page' }, name),
   ]);
@@ -20,14 +20,16 @@ export function crumbs(path, attributes) {
  * Asks for a folder, and returns its path, or null.
  * @param {string} question @param {string} action @param {string} start
  * @param {Set<string> | null} moving paths that can go neither into themselves nor to where they are
- * @param {string | false} note stands above the buttons
+ * @param {import('./dom.js').Child[]} notes stand above the buttons
  */
-export async function pickFolder(question, action, start, moving, note) {
+export async function pickFolder(question, action, start, moving, ...notes) {
   const parents = new Set([...moving ?? []].map(parentOf));
-  const trail = h('nav', { class: 'crumbs', 'aria-label': 'Destination' }), folders = h('div', { class: 'folders', tabindex: '-1' }), fault = h('p', { class: 'bad', role: 'alert' });
-  const choose = h('button', { class: 'primary', value: 'yes' }, action);
-  const name = h('input', { 'aria-label': 'Name of the new folder', placeholder: 'Name, then Enter', hidden: true, spellcheck: 'false' });
+  const trail = h('nav', { class: 'crumbs', 'aria-label': 'Destination' }), folders = h('div', { class: 'folders', tabindex: '-1' }), fault = faultLine();
+  const choose = submitButton(action, fault, async () => name.value && enterNew());
+  const name = h('input', { 'aria-label': 'Name of the new folder', placeholder: 'Name of the new folder', hidden: true, spellcheck: 'false' });
   let path = start, visit = 0;
+
+  const enable = name.oninput = () => { choose.disabled = !name.value && parents.size === 1 && parents.has(path); };
 
   /** @param {() => Promise<void>} action */
   const attempt = action => { fault.textContent = ''; return action().catch(error => { fault.textContent = explain(error); }); };
@@ -49,7 +51,7 @@ export async function pickFolder(question, action, start, moving, note) {
   const show = to => {
     [path, name.value, name.hidden] = [to, '', true];
     visit++;
-    choose.disabled = parents.size === 1 && parents.has(path);
+    enable();
     put(trail, ...crumbs(path, above => ({ href: '#', onclick: (/** @type {Event} */ event) => { event.preventDefault(); show(above); } })));
     trail.scrollLeft = trail.scrollWidth;
     put(folders);
@@ -57,17 +59,19 @@ export async function pickFolder(question, action, start, moving, note) {
     attempt(() => add(0));
   };
 
+  const enterNew = async () => {
+    const { value } = name, to = join(path, value);
+    checkName(value);
+    await makeFolder(to);
+    show(to);
+  };
   name.onkeydown = event => {
     if (event.key !== 'Enter') return;
     event.preventDefault();
-    attempt(async () => {
-      if (nameFault(name.value)) throw new Error(nameFault(name.value));
-      await makeFolder(join(path, name.value));
-      show(join(path, name.value));
-    });
+    attempt(enterNew);
   };
   const create = iconButton('new-folder', 'New folder', () => { name.hidden = false; name.focus(); }, 'quiet first');
-  const closed = modal(question, trail, folders, name, note && h('p', {}, note), fault, h('div', { class: 'buttons' }, create, cancelButton(), choose));
+  const closed = modal(question, trail, folders, name, ...notes, fault, h('div', { class: 'buttons' }, create, cancelButton(), choose));
   show(start);
-  return await closed === 'yes' ? path : null;
+  return await closed === action ? path : null;
 }

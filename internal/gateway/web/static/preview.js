@@ -1,9 +1,7 @@
 // What a file looks like.
-import { h, put, size, kindOf, ending } from './dom.js';
+import { h, put, size, kindOf, ending, failure } from './dom.js';
 import * as api from './api.js';
-import { codePages } from './codepage.js';
-import { decode } from './decode.js';
-import { explain } from './errors.js';
+import { decode, encodingMenu } from './decode.js';
 
 export const mostText = 256 << 10;
 const mostColored = 128 << 10;
@@ -34,49 +32,33 @@ async function source(text, name) {
   return shown;
 }
 
-/**
- * Names the code page in which a text is read, and offers the others.
- * @param {import('./codepage.js').CodePage} current @param {(chosen: import('./codepage.js').CodePage) => void} choose
- */
-function codePageMenu(current, choose) {
-  const options = codePages.map(page => h('option', { selected: page === current }, page.name));
-  const menu = h('select', { 'aria-label': 'Encoding', title: 'The file is not Unicode, so its encoding is a guess' }, ...options);
-  menu.onchange = () => choose(codePages[menu.selectedIndex]);
-  return menu;
-}
-
 async function fillText(place, file) {
   const bytes = await api.beginning(file.path, file.at, mostText);
   const cut = file.size > mostText;
-  let decoded = decode(bytes, cut);
-  if (!decoded) return put(place, none());
-  const render = decoded.text && renderers[ending(file.name)] && (await import(renderers[ending(file.name)])).render;
+  if (!decode(bytes, cut)) return put(place, none());
+  const render = bytes.length && renderers[ending(file.name)] && (await import(renderers[ending(file.name)])).render;
   const draw = async rendered => {
-    const { text, codePage } = decoded;
-    const choose = async chosen => {
-      decoded = decode(bytes, cut, chosen);
-      await draw(rendered);
-      place.querySelector('.foot select').focus();
-    };
+    const { text, needsEncoding } = decode(bytes, cut);
     const foot = h('div', { class: 'foot' },
       h('span', {}, cut ? `The first ${size(mostText)} of ${size(file.size)}` : ''),
-      codePage && codePageMenu(codePage, choose),
       Boolean(render) && h('button', { class: 'link', onclick: () => draw(!rendered) }, rendered ? 'Source' : 'Rendered'));
     const content = rendered ? await render(text, { ...file, cut }) : await source(text, file.name);
-    put(place, content, Boolean(cut || render || codePage) && foot);
+    put(place, content, needsEncoding && encodingMenu(() => draw(rendered)), Boolean(cut || render) && foot);
   };
   await draw(Boolean(render));
 }
 
-/** Returns an element that shows a file. @param {{path: string, at: number, name: string, size: number, symlink?: boolean}} file */
+/** Returns an element that shows a file. @param {{path: string, at: number, name: string, size: number, symlink?: boolean, revision?: number}} file */
 export function preview(file) {
-  const url = api.address('files', file.path, { at: file.at, inline: true }), kind = kindOf(file.name), label = `Preview of ${file.name}`;
-  const place = h('div', { class: 'preview' }), onerror = () => put(place, notice('This browser cannot show it.'));
-  if (file.symlink) api.text(file.path, file.at, mostText).then(target => `It points to ${target}`, explain).then(text => put(place, notice(text)));
+  // A browser keeps the picture of an address, so each version has its own.
+  const url = api.address('files', file.path, { at: file.at, inline: true, version: file.revision }), kind = kindOf(file.name), label = `Preview of ${file.name}`;
+  const place = h('div', { class: 'preview' }), failed = error => put(place, failure(error));
+  const onerror = () => api.beginning(file.path, file.at, 1).then(() => put(place, notice('This browser cannot show it.')), failed);
+  if (file.symlink) api.beginning(file.path, file.at, mostText).then(target => put(place, notice(`It points to ${new TextDecoder().decode(target)}`)), failed);
   else if (kind === 'image') put(place, h('img', { src: url, alt: label, onerror }));
   else if (kind === 'audio' || kind === 'video') put(place, h(kind, { src: url, controls: true, preload: 'metadata', 'aria-label': label, onerror }));
   else if (kind === 'pdf') put(place, h('iframe', { src: url, title: label }));
-  else if (kind === 'text' || file.size <= 64 << 10) fillText(place, file).catch(error => put(place, notice(explain(error))));
+  else if (kind === 'text' || file.size <= 64 << 10) fillText(place, file).catch(failed);
   else put(place, none());
   return place;
 }

@@ -1,7 +1,7 @@
 // How the server has read the text of the search box: the line that says so, and the text that narrows that search.
 import { $, h, put } from './dom.js';
 
-/** @typedef {Awaited<ReturnType<import('../../../../client/typescript/src/index.js').Stardust['conditions']>>} Reading */
+/** @typedef {Awaited<ReturnType<typeof import('./api.js').client.conditions>>} Reading */
 
 /** @type {Reading | null} That of the results which are shown. */
 let shown = null;
@@ -43,8 +43,8 @@ export function showReading(reading, searchesAttributes) {
 /** Returns an attribute's name or a plain word, in quotes if it needs them. @param {string} word */
 const quoted = word => (/^[\p{L}\w/.*?-]+$/u.test(word) && !/^(and|or|not)$/i.test(word) ? word : JSON.stringify(word));
 
-/** Returns the condition that an attribute has a value. @param {string} name @param {unknown} value */
-export const conditionOn = (name, value) => `${quoted(name)}=${JSON.stringify(value)}`;
+/** Returns the condition that an attribute has a value. Without a further zero, 1.375 could mean 1375. @param {string} name @param {unknown} value */
+export const conditionOn = (name, value) => `${quoted(name)}=${JSON.stringify(value).replace(/^-?\d+\.\d{3}$/, '$&0')}`;
 
 /** Returns the text that finds those of the shown results whose attribute has a value. @param {string} name @param {unknown} value */
 export function narrowedTo(name, value) {

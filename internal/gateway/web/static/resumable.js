@@ -9,7 +9,7 @@ export const smallest = 8 << 20;
 
 const address = id => `v1/uploads/${id}`;
 
-// unfinished lists this user's unfinished uploads that no page is sending now.
+// unfinished lists this user's unfinished uploads that no tab of this browser is sending now.
 export async function unfinished() {
   const list = await client.uploads();
   const held = new Set(((await navigator.locks?.query())?.held ?? []).map(lock => lock.name));
@@ -22,9 +22,9 @@ export const same = (one, path, file) => one.path === path && one.size === file.
 export const discard = id => client.cancelUpload(id);
 
 // put uploads a file, or what is missing of it when an upload of it is there, and
-// tells how far it has come. What it promises is whether there was one already.
-export function put(path, file, tell, id) {
-  let stopped = false, arrived = 0, stop = () => {};
+// tells how far it has come. What it promises is the file's ETag, if that is known.
+export function put({ path, file, id, seen }, tell) {
+  let stopped = false, arrived = 0, etag, stop = () => {};
   const upload = {
     get id() { return id; },
     get arrived() { return arrived; },
@@ -41,17 +41,17 @@ export function put(path, file, tell, id) {
       const body = file.slice(offset, offset + pieceSize), from = offset;
       const sending = send('PATCH', address(id), { ...version, 'Upload-Offset': String(offset), 'Content-Type': 'application/offset+octet-stream' }, body, sent => tell((from + sent) / file.size));
       stop = sending.cancel;
-      offset = Number((await sending.done).getResponseHeader('Upload-Offset'));
+      const answer = await sending.done;
+      [offset, etag] = [Number(answer.getResponseHeader('Upload-Offset')), answer.getResponseHeader('ETag')];
     }
     if (stopped) throw canceled();
   };
   const run = async () => {
     for (let known = Boolean(id); ;) {
       try {
-        if (!id) id = await client.beginUpload(path, file.size, { modified: new Date(file.lastModified), metadata: { modified: String(file.lastModified) } });
+        if (!id) id = await client.beginUpload(path, file.size, { modified: new Date(file.lastModified), metadata: { modified: String(file.lastModified), 'stardust-seen': String(seen) } });
         if (stopped) throw canceled();
-        const held = () => piece();
-        return await (navigator.locks ? navigator.locks.request(address(id), held) : held());
+        return await (navigator.locks?.request(address(id), piece) ?? piece());
       } catch (error) {
         if (stopped) throw canceled();
         if (error.http === 404 && known) { id = undefined; known = false; continue; } // it has expired: begin again
@@ -59,9 +59,6 @@ export function put(path, file, tell, id) {
       }
     }
   };
-  upload.done = run().then(async () => {
-    const [before, now] = (await client.history(path).catch(() => [])).slice(-2); // it is stored, whatever that answers
-    return Boolean(now) && before.until === now.since;
-  });
+  upload.done = run().then(() => ({ etag }));
   return upload;
 }

@@ -1,5 +1,5 @@
 // What a search finds. The server reads the typed text, and gives the matches of one revision, a part at a time.
-import { Problem, address, client } from './api.js';
+import { address, client, inZone, zone } from './api.js';
 import { facts } from './dom.js';
 import { pageSize } from './list.js';
 import { inMemory, where } from './sources.js';
@@ -7,24 +7,31 @@ import { addressOf, join, pagedAt } from './state.js';
 import { labels, labelsToSelect, memberOf, parse } from './values.js';
 
 /** @typedef {import('./list.js').Item} Item */
+/** @typedef {import('./state.js').Place} Place */
 /** @typedef {{attribute: string, descending: boolean}} AttributeOrder */
 
 // Matches in the first request, and the most in a later one.
 const firstMatches = 1000, mostMatches = 10_000;
 const fields = { name: '$name', size: '$size', time: '$modified' };
 
-/** The time zone of typed times; empty for the server's. */
-export let zone = Intl.DateTimeFormat().resolvedOptions().timeZone;
+/** @param {Place} place @param {AbortSignal} [signal] */
+const conditionsOf = ({ path, query, at }, signal) => inZone(() => client.conditions(path, query, { at, zone, asWords: true, looseAccents: true, signal }));
 
-/** @param {import('./state.js').Place} place @param {AbortSignal} signal */
-async function conditionsOf({ path, query, at }, signal) {
-  try {
-    return await client.conditions(path, query, { at, zone, asWords: true, looseAccents: true, signal });
-  } catch (error) {
-    if (!(error instanceof Problem) || !error.message.includes('is not a time zone')) throw error;
-    zone = ''; // the server does not know the browser's
-    return client.conditions(path, query, { at, asWords: true, looseAccents: true, signal });
+/** Returns the folders that have what a search leaves out, such as the label of labels!=keep. @param {Place} place */
+export async function excludedFolders(place) {
+  const folders = new Set(), { exclusions = [] } = await conditionsOf(place);
+  for (const condition of exclusions) {
+    for await (const { path } of client.find(place.path, {}, { where: [condition], kind: 'directory', looseAccents: true, zone })) folders.add(join(place.path, path));
   }
+  return folders;
+}
+
+/** Returns one answer of /v1/search, whose numbers keep their digits. @param {string} top @param {object} query @param {AbortSignal} [signal] */
+export async function searchPage(top, query, signal) {
+  const answer = await client.request(address('search', top, query), { signal });
+  const page = /** @type {{found: import('../../../../client/typescript/src/index.js').Found[], complete: boolean, next?: string}} */ (parse(await answer.text()));
+  if (!page.complete && !page.next) throw new Error('The search takes too long. Search in a smaller folder.');
+  return page;
 }
 
 /** The matches that have been read so far. A cursor cannot skip, so they are always the first ones. */
@@ -35,7 +42,7 @@ class Matches {
   #after = '';
   #reading = Promise.resolve();
 
-  /** @param {import('./state.js').Place} place @param {object} query of /v1/search @param {string[]} columns */
+  /** @param {Place} place @param {object} query of /v1/search @param {string[]} columns */
   constructor({ path, at }, query, columns) {
     this.top = path;
     this.at = at;
@@ -56,9 +63,7 @@ class Matches {
   /** @param {number} wanted @param {AbortSignal} [signal] */
   async readMore(wanted, signal) {
     const limit = Math.min(Math.max(wanted, firstMatches), mostMatches);
-    const answer = await client.request(address('search', this.top, { ...this.query, after: this.#after, limit }), { signal });
-    const page = /** @type {{found: import('../../../../client/typescript/src/index.js').Found[], complete: boolean, next?: string}} */ (parse(await answer.text()));
-    if (!page.complete && !page.next) throw new Error('The search takes too long. Search in a smaller folder.');
+    const page = await searchPage(this.top, { ...this.query, after: this.#after, limit }, signal);
     for (const { path: beneath, record, modified, symlink, attributes } of page.found) {
       const path = join(this.top, beneath);
       this.items.push({
@@ -74,7 +79,7 @@ class Matches {
 }
 
 /**
- * @param {import('./state.js').Place} place @param {import('./sources.js').Order} order @param {import('./sources.js').Part} part
+ * @param {Place} place @param {import('./sources.js').Order} order @param {import('./sources.js').Part} part
  * @param {AttributeOrder | null} byAttribute replaces order, if the search asks for that attribute
  * @returns {Promise<import('./sources.js').Content>}
  */

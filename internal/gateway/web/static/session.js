@@ -4,7 +4,7 @@ import { $, attempt, dialog, field, h, put } from './dom.js';
 import { explain, isUnreachable, sentence } from './errors.js';
 import { user } from './state.js';
 
-let known = false;
+let known = false, hadDialog = false, isLinkGone = false;
 
 /** Says what is wrong above the page; nothing, if the text is empty. @param {string} text */
 function warn(text) {
@@ -17,12 +17,33 @@ function lock(locked) {
   if ($('login').hidden !== locked) return;
   document.body.classList.toggle('locked', locked);
   $('login').hidden = !locked;
-  if (!locked) return;
+  if (!locked) {
+    if (hadDialog) dialog('dialog').showModal();
+    return;
+  }
+  hadDialog = dialog('dialog').open;
   dialog('dialog').close();
   dialog('wide').close();
   $('refused').textContent = known ? 'Your login has ended. Log in again.' : '';
   field('user').value ||= user.name;
   $(user.name || $('user').hidden ? 'password' : 'user').focus();
+}
+
+/** Takes all that the server has sent off the screen. */
+function blank() {
+  document.body.classList.add('locked');
+  document.title = 'Stardust';
+  for (const id of ['wide', 'dialog', 'panel', 'list']) put($(id));
+  dialog('wide').close();
+}
+
+/** Loads the page anew, so that no folder, typed text or upload of one account stays for another. */
+function startOver() {
+  user.isLeaving = true;
+  blank();
+  sessionStorage.clear();
+  history.replaceState(null, '', '#/');
+  location.reload();
 }
 
 /** Changes the form for a server that has one token instead of accounts. */
@@ -37,7 +58,7 @@ function askForToken() {
 export async function check() {
   try {
     const { name = '', write, bounded, at = 0, lastRevision } = await client.info();
-    if (known && name !== user.name) location.reload(); // nothing of the other user may stay
+    if (isLinkGone) location.reload(); // an editor's save takes the file away for a moment
     known = true;
     Object.assign(user, { name, write, whole: !bounded, bound: at });
     const account = Boolean(name) && !user.link;
@@ -50,8 +71,12 @@ export async function check() {
     return lastRevision;
   } catch (error) {
     const http = error instanceof Problem ? error.http : 0;
-    if (isUnreachable(error)) warn('The server cannot be reached, so this page may be out of date. Trying again…');
-    else if (user.link && http === 404) warn('This link has expired or was revoked, or what it showed is gone.');
+    if (user.link && http === 404) {
+      isLinkGone = true;
+      blank();
+    }
+    if (isLinkGone) warn('This link has expired or was revoked, or what it showed is gone.');
+    else if (isUnreachable(error)) warn('The server cannot be reached, so this page may be out of date. Trying again…');
     else warn(http === 401 ? '' : explain(error));
     return null;
   }
@@ -59,6 +84,7 @@ export async function check() {
 
 /** Has the form for logging in shown whenever the server asks for a login. @param {() => Promise<void>} loggedIn */
 export function offerLogin(loggedIn) {
+  document.addEventListener('stranger', startOver, { once: true });
   document.addEventListener('unauthenticated', event => {
     if (/** @type {CustomEvent} */ (event).detail?.startsWith('Bearer')) askForToken();
     lock(true);
@@ -76,7 +102,6 @@ export function offerLogin(loggedIn) {
   };
   $('logout').onclick = () => attempt(async () => {
     await logOut();
-    history.replaceState(null, '', '#/'); // the next user may not have this folder
-    location.reload();
+    startOver();
   });
 }

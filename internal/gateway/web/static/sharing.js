@@ -1,6 +1,5 @@
 // What a file shares with its earlier versions and with other files.
-import { h, count } from './dom.js';
-import { explain } from './errors.js';
+import { h, count, failure } from './dom.js';
 import { addressOf } from './state.js';
 import { client } from './api.js';
 
@@ -59,6 +58,6 @@ async function draw(place, path, [file, ...older], { at, whole, effort }, furthe
 // drawSharing begins with a quick comparison, and offers a longer one. A failure shows in
 // place: the file may just have been deleted, and a message would replace the offer to undo.
 export function drawSharing(place, path, versions, view) {
-  const attempt = effort => draw(place, path, versions, { ...view, effort }, () => attempt()).catch(error => place.replaceChildren(h('small', {}, explain(error))));
+  const attempt = effort => draw(place, path, versions, { ...view, effort }, () => attempt()).catch(error => place.replaceChildren(failure(error)));
   return attempt(firstEffort);
 }

@@ -8,12 +8,13 @@ import { smallest } from './resumable.js';
  * @typedef {object} Upload
  * @property {string} path
  * @property {File} file
+ * @property {number} seen the revision at which the path was chosen, or 0
  * @property {string} [found] the ETag before the first try; empty if there was no file
  * @property {boolean} [mayBeStored] a try has been sent
  */
 
 /** @param {string} path @param {AbortSignal} signal */
-async function etagOf(path, signal) {
+export async function etagOf(path, signal) {
   try {
     const answer = await client.request(address('files', path), { method: 'HEAD', signal });
     return answer.headers.get('ETag')?.replace('W/', '') ?? ''; // a proxy that compresses makes it weak
@@ -32,24 +33,23 @@ async function isStored({ path, file }) {
 }
 
 /**
- * Makes one try, and returns whether the upload replaced a file.
+ * Makes one try,. It returns whether there was a file already, and the new ETag if that is known.
  * @param {Upload} upload @param {(done: number) => void} tell @param {AbortSignal} signal
  */
 export async function put(upload, tell, signal) {
   const { path, file } = upload;
-  upload.found ??= await etagOf(path, signal);
-  signal.throwIfAborted();
   const unchanged = upload.found ? { 'If-Match': upload.found } : { 'If-None-Match': '*' };
-  const headers = { 'Content-Type': 'application/octet-stream', 'Stardust-Modified': new Date(file.lastModified).toISOString() };
+  const headers = { 'Content-Type': 'application/octet-stream', 'Stardust-Modified': new Date(file.lastModified).toISOString(), 'Stardust-Seen': upload.seen };
   if (upload.mayBeStored) Object.assign(headers, unchanged);
   upload.mayBeStored = true;
   const { done, cancel } = send('PUT', address('files', path), headers, file, (/** @type {number} */ sent) => tell(sent / Math.max(1, file.size)));
   signal.addEventListener('abort', cancel);
   try {
-    return (await done).status === 200;
+    const answer = await done;
+    return { existed: answer.status === 200, etag: answer.getResponseHeader('ETag') };
   } catch (error) {
     const hasChanged = error instanceof Problem && error.http === 412;
-    if (hasChanged && await isStored(upload)) return Boolean(upload.found);
+    if (hasChanged && await isStored(upload)) return {};
     throw error;
   }
 }

@@ -51,13 +51,15 @@ export async function folder({ path, at }, order, { offset, find, signal }) {
 const names = new Intl.Collator([], { numeric: true });
 
 /** @param {Item[]} all @param {Order} order @param {Part} part @param {string} totals @returns {Content} */
-export function inMemory(all, { sort, descending }, { offset }, totals, foldersFirst = true) {
+export function inMemory(all, { sort, descending }, { offset, find }, totals, foldersFirst = true) {
   /** @param {Item} item */
   const rank = item => ({ name: 0, size: item.size ?? 0, time: Date.parse(item.time ?? '') || 0 })[sort];
   /** @param {Item} item */
   const group = item => Number(!foldersFirst || item.kind === 'file');
   all.sort((a, b) => group(a) - group(b) || (descending ? -1 : 1) * (rank(a) - rank(b) || names.compare(a.name, b.name)));
+  const found = all.findIndex(item => item.path === find);
   return {
+    position: found < 0 ? undefined : found,
     source: { count: all.length, page: async from => all.slice(from, from + pageSize), paths: async (from, to) => all.slice(from, to).map(item => item.path) },
     items: all.slice(offset, offset + pageSize), folders: all.filter(item => !group(item)).length, totals,
   };

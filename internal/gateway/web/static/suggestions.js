@@ -1,8 +1,7 @@
 // The list under the search box: values that finish the typed text, each with its count.
-import { client } from './api.js';
+import { client, zone } from './api.js';
 import { $, field, h, put } from './dom.js';
 import { enterList } from './folder.js';
-import { zone } from './search.js';
 import { place, user } from './state.js';
 
 const typingPause = 150; // milliseconds

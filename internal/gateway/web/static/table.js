@@ -11,9 +11,9 @@ const papa = new Promise((resolve, reject) => document.head.append(h('script', {
   onerror: () => reject(new Error('The server cannot be reached.')),
 })));
 
-/** @param {string} text @param {{name: string, cut: boolean}} file cut says that the text is only its beginning */
-export async function render(text, { name, cut }) {
-  const { rows: data, misquoted } = readRows(await papa, text, { tabs: /\.tsv$/i.test(name), cut, most: mostRows + 2 });
+/** @param {string} text @param {{cut: boolean}} file cut says that the text is only its beginning */
+export async function render(text, { cut }) {
+  const { rows: data, misquoted } = readRows(await papa, text, { cut, most: mostRows + 2 });
   const [head = [], ...rows] = data.slice(0, mostRows + 1), widest = Math.max(...data.map(row => row.length));
   const columns = Array.from({ length: Math.min(widest, mostColumns) }, (_, i) => (rows.length && rows.every(row => /^[-+]?[\d.,'\s]*[%€]?$/.test(row[i] ?? '')) ? 'right' : null));
   /** @param {string[]} row @param {'th' | 'td'} tag */

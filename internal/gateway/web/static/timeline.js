@@ -2,15 +2,17 @@
 // stands alone counts as a run, and so does a revision with a tag.
 import { restore } from './actions.js';
 import { client } from './api.js';
-import { attributeNames, showAll, summary, summarySince, words } from './changes.js';
+import { attributeNames, headline, showAll, summary, summarySince, words } from './changes.js';
 import { $, attempt, cancelButton, coalesced, confirmed, count, facts, field, h, modal, put, say, when } from './dom.js';
 import { explain } from './errors.js';
 import { addressOf, go, join, nameOf, place, user, within } from './state.js';
 
+/** @typedef {import('./api.js').Commit} Commit */
+
 const pageSize = 50, mostListed = 50;
 const rowsAround = 100; // of the list, on each side of the current one
 
-/** @type {import('./api.js').Commit[]} The latest that changed the folder, the newest first. */
+/** @type {Commit[]} The latest that changed the folder, the newest first. */
 let runs = [];
 let next = 0; // the revision before which the unread ones end
 let complete = false, reading = new AbortController(), queue = Promise.resolve();
@@ -18,15 +20,30 @@ let complete = false, reading = new AbortController(), queue = Promise.resolve()
 /** The index of the run that the place shows the result or a part of; -1 if it is earlier than all. */
 function current() {
   const exact = runs.findIndex(run => !place.at || run.revision === place.at);
-  return exact >= 0 ? exact : runs.findIndex(run => (run.first ?? run.revision) <= place.at);
+  return exact >= 0 ? exact : runs.findIndex(run => firstOf(run) <= place.at);
+}
+
+/** @param {Commit} run */
+const firstOf = run => run.first ?? run.revision;
+
+let held = 0; // the first revision of the entry that is described in the present
+let ownCommit = 0; // this page's latest, until its entry is read
+
+/** The index of the entry that “Undo this” means. Other people's commits do not change it, or it would change under the pointer. */
+function described() {
+  if (place.at || runs.length === 0) return current();
+  const own = runs.findIndex(run => run.revision === ownCommit), i = own >= 0 ? own : Math.max(0, runs.findIndex(run => firstOf(run) === held));
+  if (own >= 0) ownCommit = 0;
+  held = firstOf(runs[i]);
+  return i;
 }
 
 const picked = () => runs.length - 1 - Number(field('slider').value);
-/** @param {import('./api.js').Commit} run */
+/** @param {Commit} run */
 const total = run => (run.changes?.length ?? 0) + (run.more ?? 0);
 
 /** Reports whether an entry is another writer's, in the middle of a run. @param {number} i */
-const isInside = i => runs[i].incomplete && runs.slice(0, i).some(later => (later.first ?? later.revision) <= runs[i].revision);
+const isInside = i => runs[i].incomplete && runs.slice(0, i).some(later => firstOf(later) <= runs[i].revision);
 
 /** The index that a step leads to, or -1. @param {1 | -1} direction 1 for an earlier one */
 function step(direction) {
@@ -35,7 +52,7 @@ function step(direction) {
   return runs[i] ? i : -1;
 }
 
-/** @param {import('./api.js').Commit} run */
+/** @param {Commit} run */
 async function undo(run) {
   const { path } = place, isLarge = run.first !== run.revision || total(run) > mostListed;
   if (isLarge && !await confirmed(`Undo ${count(total(run), 'change')}?`, 'This takes back all that the run did in this folder.', 'Undo')) return;
@@ -53,10 +70,10 @@ async function tellOrigin(revision, line) {
   put(line, h('b', {}, 'moved'), ' here from ', h('a', { href: addressOf(origin, revision - 1) }, `/${origin}`), ', which has its earlier history');
 }
 
-/** Says which branches a commit has merged, if any. @param {import('./api.js').Commit} commit */
+/** Says which branches a commit has merged, if any. @param {Commit} commit */
 const mergesOf = ({ merges = [] }) => merges.map(({ source }) => `merge of ${source || 'a folder that is gone'}`).join(', ');
 
-/** @param {import('./api.js').Commit | undefined} commit */
+/** @param {Commit | undefined} commit */
 function tell(commit) {
   const nothing = !complete ? '' : runs.length ? 'Before the first change here' : 'Nothing has changed here';
   $('when').textContent = commit ? facts(String(commit.revision), when(commit.time), commit.author && `by ${commit.author}`) : nothing;
@@ -77,13 +94,13 @@ function tell(commit) {
   put($('commit'), ...lines, more > 0 && h('li', {}, `and ${count(more, 'more change')}`));
 }
 
-/** @param {import('./api.js').Commit} run @param {number} i @param {boolean} isCurrent */
+/** @param {Commit} run @param {number} i @param {boolean} isCurrent */
 function row(run, i, isCurrent) {
   const origin = facts(mergesOf(run), run.command, run.author ? `by ${run.author}` : run.host && `on ${run.host}`);
   return h('li', {}, h('button', { type: 'button', 'aria-current': String(isCurrent), tabindex: isCurrent ? '0' : '-1', onclick: () => visit(run.revision) },
     h('time', {}, when(run.time)), origin && h('span', {}, origin), run.message && h('q', {}, run.message),
     ...(run.tags ?? []).map(tag => h('span', { class: 'tag' }, tag)),
-    run.incomplete && h('b', { class: 'bad' }, 'incomplete'), h('small', {}, count(total(run), 'change'))));
+    run.incomplete && h('b', { class: 'bad' }, 'incomplete'), h('small', {}, headline(run))));
 }
 
 let revealed = 0; // the revision that the list was last scrolled to
@@ -107,8 +124,9 @@ function draw() {
   field('slider').value = String(i < 0 ? 0 : runs.length - 1 - i);
   field('earlier').disabled = step(1) < 0;
   field('later').disabled = step(-1) < 0;
-  drawList(i);
-  tell(runs[i]);
+  const shown = described();
+  drawList(shown);
+  tell(runs[shown]);
 }
 
 /** Reads more of the history, one reading at a time. @param {(signal: AbortSignal) => Promise<void>} read */
@@ -178,9 +196,10 @@ async function drawBanner() {
 /** Shows the place. @param {boolean} elsewhere it is another folder */
 export function show(elsewhere) {
   drawBanner();
+  held = 0;
   if (elsewhere) {
     reading.abort();
-    [runs, next, complete, reading] = [[], 0, false, new AbortController()];
+    [runs, next, complete, ownCommit, reading] = [[], 0, false, 0, new AbortController()];
   }
   if ($('time').hidden) return;
   draw();
@@ -193,6 +212,10 @@ const visit = at => go({ at, deleted: false, open: '' }, { replace: place.at > 0
 /** Steps end in the present, which follows new commits. A clicked row keeps its revision. @param {number} i */
 const goTo = i => visit(i ? runs[i].revision : 0);
 
+document.addEventListener('committed', event => {
+  ownCommit = /** @type {CustomEvent} */ (event).detail;
+  refresh();
+});
 $('past').onclick = () => {
   $('time').hidden = !$('time').hidden;
   $('past').setAttribute('aria-expanded', String(!$('time').hidden));

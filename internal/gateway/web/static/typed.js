@@ -1,36 +1,25 @@
-// How every dialog reads what a person has typed: quoted text, lists, and numbers that could mean two things.
+// How every dialog divides what a person has typed into the elements of a list.
 import { valueOf } from './values.js';
 
-/** @typedef {'number' | 'boolean' | 'date' | 'time' | 'localTime'} ServerType what the server reads typed text as */
-
 /** Matches an element of a list: all up to a comma of any script, unless it is in quotes, which a phone may curl. */
-const listElement = /(?:"(?:[^"\\]|\\.)*"|“[^”]*”|„[^“]*“|[^,，、،])+/g;
+const labelPattern = /(?:"(?:[^"\\]|\\.)*"|“[^”]*”|„[^“]*“|[^,，、،])+/g;
+/** The same for values, which a semicolon divides too, but not the comma of 1,5. */
+const valuePattern = /(?:"(?:[^"\\]|\\.)*"|“[^”]*”|„[^“]*“|(?<=\d),(?=\d)|[^;,，、،])+/g;
 
-/** Returns the text between double quotes, or null if a typed text has none around it. @param {string} text */
+/** Returns a text without the double quotes around it. @param {string} text */
 export function unquoted(text) {
-  const value = text.trim().startsWith('"') && valueOf(text);
-  return typeof value === 'string' && value !== text ? value : null;
+  const value = valueOf(text);
+  return typeof value === 'string' && value !== text ? value : text.trim().replace(/^“([^”]*)”$|^„([^“]*)“$/, '$1$2');
 }
 
-/**
- * Returns the elements that were typed for a list, such as `tax, paid` or `["tax", 2026]`.
- * @param {string} text @param {ServerType} [type] a number or a date may have a comma in it @returns {unknown[]}
- */
-export function elementsOf(text, type) {
+/** Returns the elements of a typed list, with their quotes. @param {string} text */
+export const partsOf = (text, pattern = valuePattern) => (text.trim().replace(/^\[(.*)\]$/s, '$1').match(pattern) ?? []).filter(part => part.trim());
+
+/** Returns the labels in a text such as `tax, paid` or `["tax", 2026]`. @param {string} text @returns {unknown[]} */
+export function elementsOf(text) {
   const json = valueOf(text);
-  if (Array.isArray(json)) return json;
-  const bare = text.trim().replace(/^\[(.*)\]$/s, '$1');
-  const parts = type === undefined ? bare.match(listElement) : bare.split(type === 'number' ? /;|,\s/ : ';');
-  return (parts ?? []).map(part => unquoted(part) ?? part.trim().replace(/^“([^”]*)”$|^„([^“]*)“$/, '$1$2')).filter(Boolean);
+  return Array.isArray(json) ? json : partsOf(text, labelPattern).map(unquoted).filter(Boolean);
 }
 
-/** Returns what to type for one element of a list. @param {string} element */
+/** Returns what to type for one label. @param {string} element */
 export const asTyped = element => (elementsOf(element)[0] === element ? element : JSON.stringify(element));
-
-/** Throws if the one separator of a typed number may group thousands or begin a fraction. @param {string} text @param {string} name */
-export function checkNumber(text, name) {
-  const [typed, whole, fraction] = text.trim().match(/^([+-]?[1-9]\d{0,2})[.,](\d{3})$/) ?? [];
-  if (!typed) return;
-  const small = fraction.endsWith('0') ? Number(`${whole}.${fraction}`) : `${whole}.${fraction}0`;
-  throw new Error(`${typed} could mean two different numbers. Write “${name}” as ${whole}${fraction} or as ${small}.`);
-}

@@ -1,16 +1,17 @@
 // Uploads: a few at a time, each whole or not at all on the server.
-import { $, h, put, attempt, count, facts, size } from './dom.js';
+import { $, h, put, attempt, count, facts, say, size } from './dom.js';
 import * as api from './api.js';
 import { explain } from './errors.js';
 import { iconButton } from './icons.js';
 import { isBusy, mayPass, obstacle, pause } from './outage.js';
 import * as resumable from './resumable.js';
 import * as single from './single.js';
-import { addressOf, join } from './state.js';
+import { addressOf, join, user } from './state.js';
 
 const atOnce = 3;
 const mostDone = 20; // rows of finished uploads
 const mostReplaced = 1000; // rows of those that replaced a file
+const mostReread = 64 << 20; // bytes
 const rateWindow = 5000; // in milliseconds
 const firstPause = 500, longestPause = 4000; // likewise
 const mostTries = 5; // without progress, while the server answers other requests
@@ -26,7 +27,7 @@ const cancelAll = h('button', { onclick: () => { stopWaiting(); for (const one o
 const close = iconButton('close', 'Close the list of uploads', () => { $('uploads').hidden = true; rows.replaceChildren(); }, 'quiet bare');
 put($('uploads'), h('div', { class: 'line' }, h('h2', {}, 'Uploads'), summary, cancelAll, close), overall, rows);
 
-addEventListener('beforeunload', event => { if (active.size) event.preventDefault(); });
+addEventListener('beforeunload', event => { if (active.size && !user.isLeaving) event.preventDefault(); });
 
 function summarize() {
   const busy = active.size > 0;
@@ -60,8 +61,8 @@ function clear(one) {
   if (!rows.firstChild) $('uploads').hidden = true;
 }
 
-// add uploads files of {path, file}.
-export function add(files) {
+// add uploads files of {path, file}. Their folders are those that had the paths at the revision seen.
+export function add(files, seen = 0) {
   if (!files.length) return;
   if (!active.size) {
     batch = { files: 0, done: 0, replaced: 0, bytes: 0, doneBytes: 0, moved: 0, samples: [] };
@@ -70,7 +71,7 @@ export function add(files) {
   for (const { path, file, id } of files) {
     const left = unfinished.find(other => resumable.same(other, path, file));
     if (left) forget(left);
-    waiting.push({ path, file, id: id ?? left?.id, sent: 0 });
+    waiting.push({ path, file, seen, id: id ?? left?.id, sent: 0 });
     batch.files++;
     batch.bytes += file.size;
   }
@@ -111,8 +112,11 @@ function tellReplaced(one) {
   rows.querySelectorAll('.replaced')[mostReplaced]?.remove();
 }
 
-// A browser refuses to read a file that has changed since it was chosen, and reports a network error.
-const isReadable = file => file.slice(0, 1).arrayBuffer().then(() => true, () => false);
+// Chromium refuses to read a file that has changed since it was chosen. Firefox would send it cut to its old size.
+function isUnchanged(file) {
+  const part = file.size > mostReread ? file.slice(0, 1) : file;
+  return part.arrayBuffer().then(bytes => bytes.byteLength === part.size, () => false);
+}
 
 // failure says why an upload failed and, if the server has not answered, what may have come of it.
 function failure(one, error) {
@@ -120,24 +124,28 @@ function failure(one, error) {
   return `${explain(error)} ${one.mayBeStored ? 'It may have been stored: look in its folder.' : 'Nothing was stored.'}`;
 }
 
-// send uploads a file, and returns whether it replaced one. In an outage it keeps its place among the
+// send uploads a file, and returns whether it replaced one, or was the same. In an outage it keeps its place among the
 // active ones, so the queue behind it pauses.
 async function send(one, tell) {
   const stop = new AbortController(), { signal } = stop, inPieces = can && one.file.size >= resumable.smallest;
+  let upload = { id: one.id };
+  one.cancel = () => {
+    stop.abort(api.canceled());
+    upload.cancel?.();
+  };
   for (let tries = 1, arrived = 0, wait = firstPause; ; tries++) {
-    const upload = inPieces ? resumable.put(one.path, one.file, tell, one.id) : { done: single.put(one, tell, signal) };
-    one.cancel = () => {
-      stop.abort(api.canceled());
-      upload.cancel?.();
-    };
+    one.isStale = !await isUnchanged(one.file);
+    if (one.isStale) throw new Error('The file was changed or removed after you chose it. Choose it again.');
     try {
-      return await upload.done;
+      one.found ??= await single.etagOf(one.path, signal);
+      signal.throwIfAborted();
+      upload = inPieces ? resumable.put(one, tell) : { done: single.put(one, tell, signal) };
+      const { existed = Boolean(one.found), etag } = await upload.done;
+      return existed && (etag?.replace('W/', '') === one.found ? 'same' : 'replaced');
     } catch (error) {
       one.id = upload.id;
       signal.throwIfAborted();
       if (!mayPass(error)) throw error;
-      one.isStale = !await isReadable(one.file);
-      if (one.isStale) throw new Error('The file was changed or removed after you chose it. Choose it again.', { cause: error });
       one.waitsFor = isBusy(error) ? 'the server takes uploads again' : await obstacle(signal);
       const isHeldByLostConnection = error.http === 423;
       if (one.waitsFor || isHeldByLostConnection || upload.arrived > arrived) tries = 0;
@@ -163,15 +171,15 @@ async function run(one) {
     one.mayBeStored ||= done === 1;
   };
   try {
-    const replaced = await send(one, tell);
+    const outcome = await send(one, tell);
     tell(1);
     batch.done++;
     batch.doneBytes += one.file.size;
     one.note.textContent = `✓ ${one.path}`;
     one.row.classList.add('done');
     one.buttons.replaceChildren();
-    if (replaced) tellReplaced(one);
-    else one.detail.textContent = size(one.file.size);
+    if (outcome === 'replaced') tellReplaced(one);
+    else one.detail.textContent = outcome === 'same' ? 'It had this content already' : size(one.file.size);
     rows.querySelectorAll('.done:not(.replaced)')[mostDone]?.remove();
   } catch (error) {
     batch.bytes -= one.file.size;
@@ -181,7 +189,7 @@ async function run(one) {
     if (one.isStale && one.id) resumable.discard(one.id).catch(() => {}); // it expires anyway
     const replace = upload => {
       clear(one);
-      add([upload]);
+      add([upload], one.seen);
     };
     const again = () => (one.isStale ? pick(file => replace({ path: one.path, file })) : replace(one));
     one.buttons.replaceChildren(h('button', { 'aria-label': `Upload ${one.path} again`, onclick: again }, 'Again'),
@@ -193,18 +201,37 @@ async function run(one) {
 // itself: somebody has to choose it.
 export async function start() {
   if (can) return;
-  try { unfinished = await resumable.unfinished(); } catch (error) {
+  let list;
+  try { list = await resumable.unfinished(); } catch (error) {
     if (error.http) return; // the server takes every upload in one request
     throw error;
   }
   can = true;
-  for (const one of unfinished) {
+  offer(list);
+}
+
+// offer shows unfinished uploads once nobody sends them. Without accounts, the list also has those of other people.
+async function offer(list) {
+  for (const one of list.filter(one => !one.active)) {
+    unfinished.push(one);
     summarize();
     row(one, h('button', { 'aria-label': `Choose the file again to continue ${one.path}`, onclick: () => choose(one) }, 'Continue…'),
-      h('button', { 'aria-label': `Discard ${one.path}`, onclick: () => resumable.discard(one.id).catch(() => {}).then(() => { forget(one); clear(one); }) }, 'Discard'));
+      h('button', { 'aria-label': `Discard ${one.path}`, onclick: () => attempt(() => discard(one)) }, 'Discard'));
     one.progress.value = one.offset / one.size;
     one.detail.textContent = `${size(one.offset)} of ${size(one.size)} arrived`;
   }
+  const running = list.filter(one => one.active);
+  if (!running.length) return;
+  await new Promise(resolve => setTimeout(resolve, longestPause));
+  offer((await resumable.unfinished().catch(() => running)).filter(one => running.some(({ id }) => id === one.id)));
+}
+
+async function discard(one) {
+  const now = (await resumable.unfinished()).find(({ id }) => id === one.id);
+  if (now?.active || now?.offset > one.offset) say('Somebody has continued that upload, so it stays.');
+  else if (now) await resumable.discard(one.id);
+  forget(one);
+  clear(one);
 }
 
 function pick(chosen) {
@@ -240,7 +267,7 @@ async function dropped(transfer) {
 }
 
 // acceptDrops has files that are dropped anywhere on the page uploaded to the folder that
-// target returns; none are taken while that is null.
+// target returns, with the revision at which it is seen; none are taken while that is null.
 export function acceptDrops(target) {
   let dragging = 0;
   const accepted = event => event.dataTransfer?.types.includes('Files') && target() !== null;
@@ -252,10 +279,10 @@ export function acceptDrops(target) {
     event.preventDefault();
     dragging = 0;
     $('drop').hidden = true;
-    const into = target();
+    const { path: into, revision } = target();
     attempt(async () => {
       const { files, empty } = await dropped(event.dataTransfer);
-      add(files.map(({ path, file }) => ({ path: join(into, path), file })));
+      add(files.map(({ path, file }) => ({ path: join(into, path), file })), revision);
       for (const path of empty) await api.makeFolder(join(into, path));
     });
   });

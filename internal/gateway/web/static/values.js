@@ -47,9 +47,6 @@ export const isObject = value => typeof value === 'object' && value !== null && 
 /** Reports whether a value is a text, a number or a boolean. @param {unknown} value */
 export const isScalar = value => value !== null && value !== undefined && !isObject(value) && !Array.isArray(value);
 
-/** @param {unknown} value */
-export const isNumber = value => typeof value === 'number' || Boolean(exactJSON.isRawJSON?.(value));
-
 /** Tells a stored date from a time with a zone and one without. Any other value is none of them. @param {unknown} value */
 export function dateKindOf(value) {
   const parts = typeof value === 'string' && value.match(/^\d{4}-\d\d-\d\d([T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?(Z|[+-]\d\d:?\d\d)?)?$/);
