@@ -44,8 +44,8 @@ type FrontEndOptions struct {
 	WordScope WordScope
 	// ValuePart selects the facets whose values contain it, in any case.
 	ValuePart string
-	// LooseAccents makes Words and ValuePart ignore accents. It also makes = and != in a typed condition accept both
-	// spellings of an accent, which a person cannot tell apart.
+	// LooseAccents reads the search as the page's box does. Words and ValuePart ignore accents, an unquoted value in a
+	// typed condition ignores case and accents, and a number such as 1.250 is ambiguous.
 	LooseAccents bool
 	// OmitTop leaves out the searched node itself.
 	OmitTop bool
@@ -177,7 +177,7 @@ func (q *Query) checkOptions() error {
 
 // parseConditions fills q.filter from the filter document, the typed conditions and the kind.
 func (q *Query) parseConditions(document dust.Value, now time.Time) error {
-	p := typedParser{now: now, acceptsBothSpellings: q.options.FrontEnd.LooseAccents}
+	p := typedParser{now: now, isForSearchBox: q.options.FrontEnd.LooseAccents}
 	add := func(f filter, err error) error {
 		q.filter.add(f)
 		return cmp.Or(err, f.checkNames())

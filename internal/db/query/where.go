@@ -44,15 +44,12 @@ type typedParser struct {
 	doubts     []doubt
 	suspicions []suspicion
 	keywords   []keywordUse // of all comparisons with true, false or null
-	// acceptsBothSpellings makes a text equal to its composed and its decomposed form. Only the search box sets it.
-	acceptsBothSpellings bool
+	// isForSearchBox is true if the text is surely a person's. Its unquoted values then stand for any spelling, and 1.250
+	// is ambiguous, although it is valid JSON.
+	isForSearchBox bool
 	// hasWordsAsBound is true if a value is compared with several unquoted words that are neither a time nor a number.
 	hasWordsAsBound bool
 }
-
-// isForSearchBox reports whether the text is surely a person's. Its unquoted values then stand for any spelling, and 1.250
-// is ambiguous, although it is valid JSON.
-func (p *typedParser) isForSearchBox() bool { return p.acceptsBothSpellings }
 
 func (p *typedParser) countValues(more int) error {
 	p.values += more
@@ -116,7 +113,7 @@ func (p *typedParser) join(parts []typedComparison) (filter, error) {
 	var branches []filter
 	hasOr := slices.ContainsFunc(parts, func(c typedComparison) bool { return c.followsOr })
 	for i, part := range parts {
-		if p.isForSearchBox() && isBooleanWord(part.value) {
+		if p.isForSearchBox && isBooleanWord(part.value) {
 			part.value = strings.ToLower(part.value)
 		}
 		f, err := p.convert(part)

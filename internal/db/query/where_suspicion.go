@@ -60,7 +60,7 @@ func having(name string) filter { return passing(name, test{acceptsAny: true}) }
 func (p *typedParser) equalTo(name, value string) filter {
 	text, isQuoted := withoutQuotes(value)
 	t := test{scalars: onlyText(text)}
-	if p.isForSearchBox() && !isQuoted {
+	if p.isForSearchBox && !isQuoted {
 		t.spellings = (&typedComparison{sign: "=", value: text}).spellings()
 	}
 	literal, err := dust.Parse([]byte(value), dust.JSON)

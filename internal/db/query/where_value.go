@@ -41,7 +41,7 @@ func (p *typedParser) convert(c typedComparison) (filter, error) {
 	text, isQuoted := withoutQuotes(c.value)
 	var t test
 	var err, unclearNumber error
-	if p.isForSearchBox() {
+	if p.isForSearchBox {
 		unclearNumber = checkThousands(c.value)
 	}
 	doubtsBefore := len(p.doubts)
@@ -69,7 +69,7 @@ func (p *typedParser) convert(c typedComparison) (filter, error) {
 	if isQuoted && errJSON != nil && c.isEquality() { // quotes other than JSON's may belong to the text
 		t.acceptKeys(c.keys(valuekey.OfText(c.value))...)
 	}
-	if p.acceptsBothSpellings && c.isEquality() && t.scalars.Contains(valuekey.OfText(text)) {
+	if p.isForSearchBox && c.isEquality() && t.scalars.Contains(valuekey.OfText(text)) {
 		t.acceptKeys(slices.Concat(onlyText(norm.NFC.String(text)), onlyText(norm.NFD.String(text)))...)
 	}
 	if !isQuoted && unclearNumber == nil {
@@ -84,7 +84,7 @@ func (p *typedParser) convert(c typedComparison) (filter, error) {
 		p.suspectUnclearTexts(c, t)
 	}
 	comparesWords := c.isEquality() || !t.readsTexts() && len(p.doubts) == doubtsBefore
-	if p.isForSearchBox() && !isQuoted && comparesWords {
+	if p.isForSearchBox && !isQuoted && comparesWords {
 		t.spellings = c.spellings()
 	}
 	t.isNegated = c.sign == "!="
