@@ -76,7 +76,7 @@ func (l *liveUpstream) CatchUp(ctx context.Context) error {
 	err := l.rollbackDetector.errIfRolledBack()
 	if err == nil {
 		err = l.sharedCatchUp.do(ctx, l.patience(), func() error {
-			return withErrorHint(l.retryRead(ctx, l.follower.catchUp), pullPermissionsHint)
+			return withErrorHint(l.retryRead(ctx, l.catchUpForRead), pullPermissionsHint)
 		})
 	}
 	if err != nil && ctx.Err() == nil {

@@ -323,6 +323,9 @@ func (l *liveUpstream) notifyChanged() {
 // state.
 func (l *liveUpstream) poll(ctx context.Context) {
 	loop := poller{interval: l.options.Every, sleep: l.options.Sleep, hasFixedInterval: l.options.hasFixedInterval, sleepsBeforeFirstPoll: true}
+	if l.options.isOnDemand {
+		loop.sleep, loop.hasFixedInterval = l.sleepUntilPollIsNeeded, true
+	}
 	_ = loop.run(ctx, func(ctx context.Context) (pollResult, error) { // returns only once ctx has ended
 		result, err := l.pollOnce(ctx)
 		if err == nil {

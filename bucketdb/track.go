@@ -59,6 +59,14 @@ func (o *TrackOptions) normalize() (options TrackOptions) {
 // before Track has returned.
 func (r *Replica) Track(ctx context.Context, from func(context.Context) (objectstore.Store, error), options *TrackOptions) error {
 	t := tracker{db: r.DB, openStore: from, options: options.normalize()}
+	if r.live != nil {
+		at, err := newFileDatabase(r.DB).Position(ctx)
+		if err != nil {
+			return err
+		}
+		t.reportedRevision = at.Transaction
+		return t.run(ctx, t.catchUpLive)
+	}
 	if r.Held {
 		t.options.Sleep = r.wakingSleep(t.options.Sleep)
 		return t.run(ctx, t.pollOnce)
@@ -88,6 +96,8 @@ type tracker struct {
 	store objectstore.Store // nil until openStore has succeeded
 	// follower continues from the last pull. It is nil before the first pull, and after an error.
 	follower *follower
+	// reportedRevision is the last revision that catchUpLive has seen.
+	reportedRevision int64
 }
 
 func (t *tracker) run(ctx context.Context, look func(context.Context, *Report) error) error {
@@ -148,6 +158,18 @@ func (t *tracker) pollOnce(ctx context.Context, report *Report) (err error) {
 		t.follower = newFollower(p, p.head)
 	}
 	return err
+}
+
+// catchUpLive is pollOnce for a live database, which has its own follower.
+func (t *tracker) catchUpLive(ctx context.Context, report *Report) error {
+	file := newFileDatabase(t.db)
+	err := file.CatchUp(ctx)
+	at, errAt := file.Position(ctx)
+	if at.Transaction > t.reportedRevision {
+		report.Batches, report.Transactions, report.Revision = 1, at.Transaction-t.reportedRevision, at.Transaction
+		t.reportedRevision = at.Transaction
+	}
+	return cmp.Or(err, errAt)
 }
 
 // follow applies the next batches through the follower, without comparing the file with the log, and fills in

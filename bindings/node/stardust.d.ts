@@ -176,6 +176,14 @@ export interface OpenOptions {
   checksumReads?: boolean;
   /** A new file gets all these keys, and any one opens it. */
   encryption?: { passphrase?: string; identities?: string[]; recipients?: string[]; optional?: boolean };
+  /** Makes the database at a URL if there is none. Without it, a mistyped URL is an error. */
+  create?: boolean;
+  /** A bucket's credentials and endpoint, such as key, secret and endpoint_url. By default they come from the environment. */
+  storageOptions?: Record<string, unknown>;
+  /** How many bytes of a URL this machine caches, for all processes together; 10 GiB by default. */
+  cacheSize?: number;
+  /** For how many milliseconds a request to a bucket is retried; 60000 by default. */
+  outageTimeout?: number;
 }
 
 /**

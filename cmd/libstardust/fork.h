@@ -6,7 +6,7 @@ struct libstardust_listed;
 
 #pragma GCC visibility push(hidden)
 
-/* Adds the database at a real path. Without memory it returns NULL, which the others bear. */
+/* Adds the database at a real path, or with a final slash all beneath a directory. Without memory it returns NULL, which the others bear. */
 struct libstardust_listed *libstardust_fork_list(const char *path);
 /* Notes which files the open has found there, so that they are known after a rename. */
 void libstardust_fork_identify(struct libstardust_listed *listed);

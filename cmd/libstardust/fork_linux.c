@@ -8,7 +8,9 @@
  * a child would keep its parent's locks, pins and connections beyond the parent's death.
  *
  * Invariants: a database is listed before its first descriptor is opened, and until its
- * last is closed. The child's handler enters neither Go nor malloc.
+ * last is closed. For a bucket's URL, the whole directory of the cache is listed, with its
+ * locks and with the replicas that are only read.
+ * The child's handler enters neither Go nor malloc.
  *
  * Steps, in the child, unless the list is empty:
  *
@@ -57,6 +59,17 @@ static void unlock_list(void) { pthread_mutex_unlock(&list_lock); }
 
 static int starts_with(const char *text, const char *start) { return strncmp(text, start, strlen(start)) == 0; }
 
+static int ends_with(const char *text, const char *end) {
+	size_t length = strlen(text);
+	return length >= strlen(end) && strcmp(text + length - strlen(end), end) == 0;
+}
+
+/* The names are those of internal/base/spool and internal/storage/container/space.go. */
+static int is_our_temporary(const char *path) {
+	const char *name = strrchr(path, '/');
+	return name != NULL && (starts_with(name, "/.stardust-spool-") || starts_with(name, "/.stardust-reserve-"));
+}
+
 /* Returns which part of a listed database a file is, or PARTS. */
 static enum part part_of(const char *path, const struct stat *file) {
 	for (struct libstardust_listed *one = list; one != NULL; one = one->next) {
@@ -65,6 +78,8 @@ static enum part part_of(const char *path, const struct stat *file) {
 		}
 		if (strcmp(path, one->path) == 0) return MEMORY;
 		if (strncmp(path, one->path, one->length) == 0 && path[one->length] == '\0') return MAIN;
+		int is_beneath = one->path[one->length - 1] == '/' && strncmp(path, one->path, one->length) == 0;
+		if (is_beneath && !is_our_temporary(path)) return ends_with(path, memory_suffix) ? MEMORY : MAIN;
 	}
 	return PARTS;
 }
@@ -83,12 +98,6 @@ static int is_our_socket(int fd) {
 	getsockname(fd, (struct sockaddr *)&own, &own_size); /* a failure leaves no name */
 	getpeername(fd, (struct sockaddr *)&peer, &peer_size);
 	return names_a_holder(&own) || names_a_holder(&peer);
-}
-
-/* The names are those of internal/base/spool and internal/storage/container/space.go. */
-static int is_our_temporary(const char *path) {
-	const char *name = strrchr(path, '/');
-	return name != NULL && (starts_with(name, "/.stardust-spool-") || starts_with(name, "/.stardust-reserve-"));
 }
 
 /* Gives a descriptor a description of its own. name is its entry in the directory /proc/self/fd. */

@@ -7,6 +7,7 @@ package main
 import "C"
 
 import (
+	"os"
 	"path/filepath"
 	"unsafe"
 
@@ -27,6 +28,17 @@ func openHiddenFromForks(file string, open func() (*stardust.DB, error)) (db *st
 	}
 	C.libstardust_fork_identify(listed)
 	return db, forget, nil
+}
+
+// hideDirectoryFromForks does the same for all files beneath a directory, which need not exist yet, until forget is called.
+func hideDirectoryFromForks(dir string) (forget func()) {
+	if dir == "" || os.MkdirAll(dir, 0o700) != nil { // only a directory that exists has a real path
+		return func() {}
+	}
+	path := C.CString(realPath(dir) + "/")
+	defer C.free(unsafe.Pointer(path))
+	listed := C.libstardust_fork_list(path)
+	return func() { C.libstardust_fork_unlist(listed) }
 }
 
 // realPath returns the name that the kernel has for a file, which need not exist yet.

@@ -9,3 +9,6 @@ func openHiddenFromForks(_ string, open func() (*stardust.DB, error)) (db *stard
 	db, err = open()
 	return db, func() {}, err
 }
+
+// hideDirectoryFromForks does nothing, for the same reason.
+func hideDirectoryFromForks(string) (forget func()) { return func() {} }

@@ -57,6 +57,8 @@ type handleTable struct {
 
 	jobsEnded endedJobs
 	keys      stardust.KeyCache // the derived keys of databases opened with the option remember
+	// environment is held while the process's environment is copied.
+	environment sync.Mutex //nolint:unused,nolintlint // Windows needs no copy
 
 	mu   sync.Mutex
 	free []uint64 // indexes of slots without an object

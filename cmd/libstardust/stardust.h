@@ -254,7 +254,7 @@ stardust_status stardust_document_release(stardust_document document);
 /* ---- Opening and closing ------------------------------------------------- */
 
 /*
- * Opens the database in a file. options is 0 or a document (borrowed) with
+ * Opens the database in a file, or at a bucket's URL (see below). options is 0 or a document (borrowed) with
  *
  *   plugins       {objects {}} enables the objects plugin; none is by default
  *   memoryBudget  bytes for buffers and caches
@@ -289,11 +289,28 @@ stardust_status stardust_document_release(stardust_document document);
  * exist. INVALID_ARGUMENT: the options, or not_a_database, newer_format,
  * key_required, wrong_key, not_encrypted.
  * EVALUATION_FAILED: it is damaged. IO: what the operating system refused.
+ *
+ * A path that begins with s3://, gs://, az:// or file:// is a bucket's URL. Each write is
+ * then in the bucket when it returns, and each read sees all such writes. Any number of
+ * processes and machines may have the URL open, so the options for sharing a file have no
+ * effect. docs/reference/urls.md has the details. A URL takes these options too:
+ *
+ *   create         true makes the database if there is none
+ *   storageOptions credentials and endpoints, with the names of s3fs, gcsfs or adlfs
+ *   cacheSize      bytes that all processes together cache of the URL; 10 GiB by default
+ *   outageTimeout  how many milliseconds a request is retried; 60000 by default
+ *
+ * A partial file downloads what it lacks, and takes storageOptions and outageTimeout. Other
+ * credentials come from the environment as it is at the open, so no other thread may change
+ * that meanwhile.
+ *
+ * STARDUST_NOT_FOUND no_database: the URL has none. UNAVAILABLE: access_denied, or
+ * not_local if the bucket does not answer.
  */
 stardust_result stardust_db_open(const char *path, stardust_document options, stardust_db *db);
 
 /* As stardust_db_open, and the file is closed in the background once cancel is
- * canceled. The handle is to be ended all the same. */
+ * canceled. The handle is to be ended all the same. cancel also ends the opening of a URL. */
 stardust_result stardust_db_open_until(const char *path, stardust_document options, stardust_cancel cancel, stardust_db *db);
 
 /*
@@ -322,13 +339,16 @@ stardust_result stardust_db_info(stardust_db db);
 /* Returns 1 while the database writes through another process, and otherwise 0. */
 int stardust_db_is_guest(stardust_db db);
 
-/* Return 1 for a file of replicate --live, or of that without --stale-reads, and otherwise 0. In the
+/* Returns 1 for a URL or a partial file, whose reads may wait for a download, and otherwise 0. */
+int stardust_db_downloads(stardust_db db);
+
+/* Return 1 for a URL and a file of replicate --live, or of that without --stale-reads, and otherwise 0. In the
  * latter, each read waits for the bucket. To wait without a thread, get a snapshot of "latest"
  * as a job, and read from that. */
 int stardust_db_is_live(stardust_db db);
 int stardust_db_is_consistent(stardust_db db);
 
-/* Under replicate --live, fetches what other machines have committed. Call it before you
+/* For a URL, or under replicate --live, fetches what other machines have committed. Call it before you
  * read a file that you will write back outside a batch, and without a condition. It does
  * nothing for other databases. STARDUST_IO with not_written, or UNAVAILABLE with
  * no_holder: the bucket cannot be asked. */
@@ -719,6 +739,11 @@ stardust_result stardust_db_as_of_name(stardust_db db, const char *name, stardus
  * that was read. After an error there is none. */
 stardust_result stardust_db_read_and_keep(stardust_db db, const char *path, void *buffer, size_t length, stardust_version *version, stardust_snapshot *snapshot);
 
+/* Downloads the content of many files with few requests, ahead of their reads. paths is an array
+ * (borrowed). It stops at an eighth of the memory budget, and gives in count how many paths it has
+ * covered: read those, and then call it with the rest. The reads report missing files and failed downloads. */
+stardust_result stardust_snapshot_prefetch(stardust_snapshot snapshot, stardust_document paths, int64_t *count);
+
 /* Gives the revision that a snapshot shows. */
 stardust_result stardust_snapshot_revision(stardust_snapshot snapshot, int64_t *revision);
 
@@ -963,7 +988,8 @@ stardust_result stardust_db_erase(stardust_db db, const char *path, stardust_doc
 
 /* Gives free space back to the file system. The report has sizeBefore, sizeAfter,
  * storedBefore and storedAfter in bytes, and waiting: a reader kept some of it for
- * the next time. cancel may be 0. */
+ * the next time. For a URL, it also deletes from the bucket what was forgotten more than a day
+ * ago, and reports those bytes as bucketFreed. cancel may be 0. */
 stardust_result stardust_db_compact(stardust_db db, stardust_cancel cancel);
 
 /* ---- Local directories --------------------------------------------------- */

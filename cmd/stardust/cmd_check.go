@@ -16,6 +16,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/base/status"
+	"github.com/stardustdb/stardust/internal/bucketurl"
 	"github.com/stardustdb/stardust/internal/storage/container"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -340,7 +341,7 @@ func refetchDamagedChunks(ctx context.Context, e *env, file, bucket string) (who
 		return false, err
 	}
 	if from, err := open.FindRemote(url); err == nil && from.File == "" {
-		if err := from.InStore(ctx, &e.Opener, false, func(store objectstore.Store) error { return open.CheckDatabase(ctx, store) }); err != nil {
+		if err := from.InStore(ctx, &e.Opener, false, func(store objectstore.Store) error { return bucketurl.CheckDatabase(ctx, store) }); err != nil {
 			return false, fmt.Errorf("the bucket may have intact copies, so nothing was changed (stardust salvage works without it): %s", ui.Explain(err))
 		}
 	}

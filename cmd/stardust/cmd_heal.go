@@ -11,6 +11,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/bucketurl"
 	"github.com/stardustdb/stardust/internal/db/core"
 )
 
@@ -57,7 +58,7 @@ func runHeal(ctx context.Context, e *env, file, from string) error {
 				return heal(ctx, e, s.DB, from, stardust.HealOptions{Database: other})
 			})
 		}
-		if open.Exists(filepath.Join(from, open.GenesisName)) {
+		if open.Exists(filepath.Join(from, bucketurl.GenesisName)) {
 			e.Notice("%s looks like a bucket, whose packs are not searched; check --repair --upstream reads from one", ui.Quote(from))
 		}
 		return heal(ctx, e, s.DB, from, stardust.HealOptions{Directory: from})

@@ -20,6 +20,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/base/parse"
 	"github.com/stardustdb/stardust/internal/base/system"
+	"github.com/stardustdb/stardust/internal/bucketurl"
 	queue "github.com/stardustdb/stardust/internal/db/commit"
 	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/nodes"
@@ -271,7 +272,7 @@ func (im *importFlags) setTag(ctx context.Context, e *env, s *open.Session, repo
 func checkNoFileInPath(s *open.Session, path string) error {
 	for ; path != ""; path, _ = splitPath(path) {
 		if r, err := nodes.Resolve(s.Tree, path); err == nil && !isDirectory(r) {
-			return ui.About(absolutePath(path), open.ErrNotDirectory)
+			return ui.About(absolutePath(path), bucketurl.ErrNotDirectory)
 		}
 	}
 	return nil
@@ -343,8 +344,7 @@ func databaseDirs(e *env, file string) (dirs []string) {
 	locations := []string{e.Upstream}
 	if e.UsesBucket(file) {
 		locations = append(locations, file)
-		cache, err := open.ReplicasDir()
-		if err == nil {
+		if cache := bucketurl.ReplicasDir(); cache != "" {
 			dirs = append(dirs, localfs.Resolved(cache))
 		}
 	}

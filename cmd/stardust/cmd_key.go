@@ -10,6 +10,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/bucketurl"
 )
 
 func newKeyCommand(e *env) *cobra.Command {
@@ -40,7 +41,7 @@ got keys of its own with --encrypt. Give the bucket's URL as FILE to add a key t
   stardust key add photos.stardust --recipient age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p`,
 		Args: requireArguments(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return e.WithKeyring(cmd.Context(), args[0], true, func(keys open.Keyring) error {
+			return e.WithKeyring(cmd.Context(), args[0], true, func(keys bucketurl.Keyring) error {
 				if keys == nil {
 					return notEncryptedError(args[0])
 				}
@@ -66,7 +67,7 @@ func notEncryptedError(text string) error {
 	return fmt.Errorf("%s is not encrypted; clone it to an encrypted one", ui.Quote(text))
 }
 
-func addKey(ctx context.Context, e *env, keys open.Keyring, label, file, recipient string) (key stardust.Key, err error) {
+func addKey(ctx context.Context, e *env, keys bucketurl.Keyring, label, file, recipient string) (key stardust.Key, err error) {
 	if recipient != "" {
 		return keys.AddRecipient(recipient)
 	}
@@ -91,7 +92,7 @@ func newKeyListCommand(e *env) *cobra.Command {
 		Args:    requireArguments(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			inUse := e.KeyInUse()
-			return e.WithKeyring(cmd.Context(), args[0], false, func(ring open.Keyring) error {
+			return e.WithKeyring(cmd.Context(), args[0], false, func(ring bucketurl.Keyring) error {
 				var keys []stardust.Key
 				if ring != nil {
 					var err error
@@ -137,7 +138,7 @@ stays, which proves that this key works.`,
 				return ui.Usagef("%s is not the number of a key", ui.Quote(args[1]))
 			}
 			inUse := e.KeyInUse()
-			return e.WithKeyring(cmd.Context(), args[0], true, func(keys open.Keyring) error {
+			return e.WithKeyring(cmd.Context(), args[0], true, func(keys bucketurl.Keyring) error {
 				if keys == nil {
 					return notEncryptedError(args[0])
 				}

@@ -18,6 +18,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/base/clock"
 	"github.com/stardustdb/stardust/internal/base/system"
+	"github.com/stardustdb/stardust/internal/bucketurl"
 	"github.com/stardustdb/stardust/internal/gateway/control"
 	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/mirror"
@@ -79,7 +80,7 @@ func (f *mirrorFlags) check() error {
 
 // isDirInUpstream reports whether the directory lies in an upstream that is a local directory.
 func (f *mirrorFlags) isDirInUpstream() bool {
-	l, _ := open.Locate(f.upstream, false) // opening it reports what is wrong
+	l, _ := bucketurl.Locate(f.upstream, false) // opening it reports what is wrong
 	dir, _ := filepath.Abs(f.dir)
 	inside := func(inner, outer string) bool { return isStoreWithin(filepath.ToSlash(inner), filepath.ToSlash(outer)) }
 	return l.Directory() != "" && (inside(dir, l.Directory()) || inside(resolveSymlinks(dir), resolveSymlinks(l.Directory())))

@@ -17,6 +17,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/base/clock"
+	"github.com/stardustdb/stardust/internal/bucketurl"
 	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -196,7 +197,7 @@ func (p *pushCommand) withTargetStore(ctx context.Context, db *stardust.DB, to o
 	}
 	return to.InStore(ctx, &p.env.Opener, !p.env.NoCreate, func(store objectstore.Store) error {
 		p.env.RememberBucket(to.Text)
-		if p.toOrigin && !p.env.NoCreate && errors.Is(open.CheckDatabase(ctx, store), bucketdb.ErrNoDatabase) {
+		if p.toOrigin && !p.env.NoCreate && errors.Is(bucketurl.CheckDatabase(ctx, store), bucketdb.ErrNoDatabase) {
 			return errors.New("the file came from here or was pushed here, but the database is gone; name the URL to start a new one")
 		}
 		if err := checkNewBucket(ctx, p.env, to, store, (*core.DB)(db).Encrypted(), "add --encrypt, or --plain"); err != nil {
@@ -217,7 +218,7 @@ func (p *pushCommand) withTargetStore(ctx context.Context, db *stardust.DB, to o
 // unused. decided says that the encryption is settled without that key. advice goes into the error about the key.
 func checkNewBucket(ctx context.Context, e *env, to open.Remote, store objectstore.Store, decided bool, advice string) error {
 	unusedKey := e.Keys.Given() && !decided
-	if !e.NoCreate && !unusedKey || !errors.Is(open.CheckDatabase(ctx, store), bucketdb.ErrNoDatabase) {
+	if !e.NoCreate && !unusedKey || !errors.Is(bucketurl.CheckDatabase(ctx, store), bucketdb.ErrNoDatabase) {
 		return nil
 	}
 	name := open.Redacted(to.Text)

@@ -15,6 +15,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/base/parse"
+	"github.com/stardustdb/stardust/internal/bucketurl"
 )
 
 // useOwnParsers gives every duration and whole number of a command, and of those below it, the
@@ -263,7 +264,7 @@ const outageFlag = "outage-timeout"
 
 // outageSettingsOf returns how a command waits for its bucket. Without --outage-timeout, only long jobs such as import wait.
 // Other commands have a user waiting for them, and those that follow or serve retry by themselves.
-func outageSettingsOf(e *env, cmd *cobra.Command) (*open.Outage, error) {
+func outageSettingsOf(e *env, cmd *cobra.Command) (*bucketurl.Outage, error) {
 	timeout := e.outageTimeout
 	if timeout < 0 {
 		return nil, ui.Usagef("--%s: it cannot be negative", outageFlag)

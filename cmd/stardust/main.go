@@ -29,6 +29,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/bucketurl"
 	"github.com/stardustdb/stardust/internal/base/parse"
 	"github.com/stardustdb/stardust/internal/base/redact"
 )
@@ -105,7 +106,7 @@ type env struct {
 func newEnv() *env {
 	e := &env{Opener: open.New(ui.Standard())}
 	if caches, err := os.UserCacheDir(); err == nil {
-		e.indexes, e.KnownDir = filepath.Join(caches, "stardust", "imports"), filepath.Join(caches, "stardust", "databases")
+		e.indexes, e.KnownDir = filepath.Join(caches, "stardust", "imports"), bucketurl.KnownDir()
 	}
 	return e
 }

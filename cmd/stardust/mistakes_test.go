@@ -16,6 +16,7 @@ import (
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/bucketurl"
 	"github.com/stardustdb/stardust/internal/testing/s3test"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/file"
@@ -230,7 +231,7 @@ func failing(w http.ResponseWriter, r *http.Request) {
 func failures(t *testing.T, url string) string {
 	t.Helper()
 	ctx := t.Context()
-	store, closer, err := open.Registry(file.Options{}).Open(ctx, url, nil)
+	store, closer, err := bucketurl.Access{}.Registry(file.Options{}).Open(ctx, url, nil)
 	if err != nil {
 		return err.Error()
 	}

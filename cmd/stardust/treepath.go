@@ -17,6 +17,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/base/localname"
 	"github.com/stardustdb/stardust/internal/base/system"
+	"github.com/stardustdb/stardust/internal/bucketurl"
 	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/history/reads"
 	"github.com/stardustdb/stardust/internal/nodes"
@@ -100,7 +101,7 @@ func existsBelowFunc(s *open.Session, directory string) func(string) bool {
 func directoryAt(s *open.Session, p string) (stardust.Record, error) {
 	r, err := nodes.Resolve(s.Tree, p)
 	if err == nil && !isDirectory(r) {
-		err = ui.About(absolutePath(p), open.ErrNotDirectory)
+		err = ui.About(absolutePath(p), bucketurl.ErrNotDirectory)
 	}
 	return r, err
 }
@@ -297,7 +298,7 @@ func findDestination(s *open.Session, raw string, several bool) (destination, er
 	case err == nil && isDirectory(r):
 		return destination{directory: p, entity: r.Entity}, nil
 	case err == nil && mustHold:
-		return destination{}, ui.About(absolutePath(p), open.ErrNotDirectory)
+		return destination{}, ui.About(absolutePath(p), bucketurl.ErrNotDirectory)
 	case err == nil || isMissing(err) && !mustHold:
 		directory, name := splitPath(p)
 		parent, err := directoryAt(s, directory)
@@ -347,7 +348,7 @@ func (d destination) existing(s *open.Session, name string) (r stardust.Record, 
 func makeDirectories(s *open.Session, p string) error {
 	_, _, err := nodes.MakeDirectories(s.Tree, p)
 	if e, ok := errors.AsType[*stardust.Error](err); ok && e.Code == stardust.CodeOtherKind {
-		err = open.ErrNotDirectory // the original message is meant for a directory and a file that swap
+		err = bucketurl.ErrNotDirectory // the original message is meant for a directory and a file that swap
 	}
 	return ui.About(absolutePath(p), err)
 }

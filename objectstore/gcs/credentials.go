@@ -3,6 +3,7 @@ package gcs
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"time"
@@ -20,7 +21,7 @@ func tokenSource(ctx context.Context, o Options, secrets *redact.Secrets) (oauth
 	if o.Tokens != nil {
 		return o.Tokens, nil
 	}
-	credentials, err := google.FindDefaultCredentials(ctx, scope)
+	credentials, err := findCredentials(ctx, o.CredentialsJSON)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", objectstore.ErrUnauthenticated, err)
 	}
@@ -31,6 +32,18 @@ func tokenSource(ctx context.Context, o Options, secrets *redact.Secrets) (oauth
 	_ = json.Unmarshal(credentials.JSON, &file) // a machine's own credentials have no file
 	secrets.Add(file.RefreshToken, file.ClientSecret)
 	return credentials.TokenSource, nil
+}
+
+// findCredentials returns the credentials in a file's content, or for nil the default ones.
+func findCredentials(ctx context.Context, file []byte) (*google.Credentials, error) {
+	if file == nil {
+		return google.FindDefaultCredentials(ctx, scope)
+	}
+	var head struct{ Type google.CredentialsType }
+	if json.Unmarshal(file, &head) != nil {
+		return nil, errors.New("the credentials are not a JSON object with a type")
+	}
+	return google.CredentialsFromJSONWithType(ctx, file, head.Type, scope)
 }
 
 // newToken returns a token and its end. It asks a new source, since a used one repeats its token until the last seconds.

@@ -66,7 +66,7 @@ func client(ctx context.Context, o Options, secrets *redact.Secrets) (*http.Clie
 		plain = &http.Client{Transport: wire.Transport()}
 	}
 	plain = wire.Watch(plain, o.Silence, o.Bandwidth)
-	if o.Anonymous || o.HTTPClient != nil && o.Tokens == nil {
+	if o.Anonymous || o.HTTPClient != nil && o.Tokens == nil && o.CredentialsJSON == nil {
 		return plain, nil
 	}
 	// Tokens are fetched, again and again, by requests of this client, and

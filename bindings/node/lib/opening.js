@@ -11,6 +11,20 @@ const lifetime = require("./lifetime");
 
 const PLUGINS = { plugins: { objects: {} } };
 
+const BUCKET_URL = /^[a-z][a-z0-9+.-]+:\/\//i; // as the library tells a URL from a path
+
+/**
+ * Returns a database's path, or its bucket's URL. As in fs, a URL object with the scheme file names a file.
+ * @param {api.LocalPath} path
+ */
+const pathOrUrl = (path) => (path instanceof URL && path.protocol !== "file:" ? path.href : localPath(path));
+
+/**
+ * Returns a text that is the same for the databases of one file or URL.
+ * @param {string} file
+ */
+const identityOf = (file) => (BUCKET_URL.test(file) ? file : resolve(file));
+
 /** An open handle, which Database.open hands to the constructor in place of a path. */
 class Opened {
   /**
@@ -20,7 +34,7 @@ class Opened {
    */
   constructor(handle, file, log) {
     this.handle = handle;
-    this.file = file ? resolve(file) : Symbol();
+    this.file = file ? identityOf(file) : Symbol();
     this.log = log;
   }
 }
@@ -59,7 +73,7 @@ function logOf(options) {
  * @param {api.Request} options
  */
 function openSync(path, options = PLUGINS) {
-  const file = localPath(path);
+  const file = pathOrUrl(path);
   const log = logOf(options);
   const handle = withRequest(log ? { ...Object(options), log: undefined } : options, (given) => output(c.db_open_until, file, given, lifetime.cancelOfThread()));
   return new Opened(handle, file, log);
@@ -70,11 +84,11 @@ function openSync(path, options = PLUGINS) {
  * @param {api.OpenOptions & {temporary?: boolean}} [options]
  */
 async function openAsync(path, options) {
-  const file = localPath(path);
+  const file = pathOrUrl(path);
   const log = logOf(options);
   const handle = await withRequestAsync({ ...PLUGINS, ...options, log: undefined }, (given) => {
     const open = () => outputAsync(c.db_open_until, file, given, lifetime.cancelOfThread());
-    return options?.readOnly || options?.temporary ? open() : serializeOpens(resolve(file), open);
+    return options?.readOnly || options?.temporary ? open() : serializeOpens(identityOf(file), open);
   });
   return new Opened(handle, file, log);
 }

@@ -5,6 +5,7 @@ notices the end of all jobs. Other calls take a thread of a pool. The pool is no
 program may fill with calls that wait for a turn.
 
 A task that is cancelled stops its call, and still waits for its end. So nothing goes on behind its back.
+Only a wait for a bucket is left behind, since an outage may last.
 """
 
 from __future__ import annotations
@@ -18,6 +19,8 @@ from contextvars import copy_context
 from ctypes import byref, c_uint64
 from typing import Any, Callable, TypeVar
 
+from ._errors import unknown_outcome
+from ._interrupt import TaskState, task_state
 from ._library import after_fork, c
 from ._pool import aio_task
 from ._waits import STEP, Undo, Waits, drop
@@ -89,10 +92,13 @@ async def in_thread(function: Callable[..., _T], *arguments: object, undo: Undo 
     """
     context = copy_context()
     context.run(aio_task.set, asyncio.current_task())
+    state = TaskState()
+    context.run(task_state.set, state)
     future = asyncio.wrap_future(_workers.pool.submit(lambda: context.run(function, *arguments, **keywords)))
     try:
         await asyncio.wait([future])
     except asyncio.CancelledError:
+        state.is_cancelled = True
         await _wait_despite_cancel(future)
         if not future.exception() and undo:
             await in_thread(undo, future.result())
@@ -104,7 +110,8 @@ async def as_job(waits: Waits, function: Callable[..., int], *arguments: object,
     """Starts a background job of the library and awaits its result, as Waits.call does for a thread."""
     waits.raise_if_timed_out()
     began = time.monotonic()
-    future = asyncio.wrap_future(_workers.result_of(function(*arguments)))
+    job = _workers.result_of(function(*arguments))
+    future = asyncio.wrap_future(job)
     try:
         while not future.done():
             await asyncio.wait([future], timeout=None if waits.timeout is None else STEP / 1000)
@@ -112,7 +119,13 @@ async def as_job(waits: Waits, function: Callable[..., int], *arguments: object,
                 waits.check_timeout(began)
     except asyncio.CancelledError as cancelled:
         waits.cancel()
-        await _wait_despite_cancel(future)
+        began = time.monotonic()
+        while not future.done():
+            if waits.has_waited_enough(began):
+                job.add_done_callback(lambda ended: c.result_release(ended.result()))
+                raise cancelled from unknown_outcome()
+            with suppress(asyncio.CancelledError):
+                await asyncio.wait([future], timeout=STEP / 1000)
         drop(future.result(), cancelled, undo)
         waits.tell_trackers()
         raise

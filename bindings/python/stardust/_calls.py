@@ -9,12 +9,12 @@ import operator
 import os
 from contextlib import contextmanager, suppress
 from ctypes import byref, c_int64, c_size_t, c_uint64, c_void_p
-from datetime import date, datetime, timezone
 from typing import TYPE_CHECKING, Any, Callable, ContextManager, Iterator, Mapping
 
 from ._errors import OK, Error, closed, error_of, invalid
 from ._library import DUST, JSON, CError, c
 from ._types import Bytes, Conditions, NewAttributes, Path, Request, WriteOptions
+from ._values import encode
 
 if TYPE_CHECKING:
     from typing_extensions import Self
@@ -60,21 +60,9 @@ def value_of(handle: int) -> Any:
         c.document_release(handle)
 
 
-def _date_text(value: object) -> str:
-    """Returns a date or a time as text that sorts as the times do. A datetime without a zone is local."""
-    if isinstance(value, datetime):
-        return value.astimezone(timezone.utc).replace(tzinfo=None).isoformat(timespec="milliseconds") + "Z"
-    if isinstance(value, date):
-        return value.isoformat()
-    raise TypeError(f"Object of type {type(value).__name__} is not JSON serializable")
-
-
-_encode = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=_date_text).encode
-
-
 def parse(request: Request) -> int:
     """Parses a request, and returns the handle of a new document."""
-    source = request if isinstance(request, str) else _encode(request)
+    source = request if isinstance(request, str) else encode(request)
     data = source.encode()
     return new_handle(c.document_parse, data, len(data), DUST)
 
@@ -114,7 +102,7 @@ def object_text(value: Mapping[str, Any] | str | None, name: str) -> bytes | Non
         return None
     if not isinstance(value, (dict, Mapping, str)):
         raise TypeError(f"{name} must be a mapping or str, not {type(value).__name__}")
-    return text(value if isinstance(value, str) else _encode(dict(value)), name)
+    return text(value if isinstance(value, str) else encode(dict(value)), name)
 
 
 def local_path(path: Path) -> bytes:

@@ -8,6 +8,7 @@ import sys
 import threading
 import weakref
 from datetime import timedelta
+from functools import partial
 from typing import Any, Callable, ContextManager, Iterable, Iterator, Mapping, Sequence, TypeVar, cast
 
 from ._calls import (
@@ -36,7 +37,7 @@ from ._errors import Error, invalid
 from ._find import Search
 from ._library import DIRECTORY, EXACT, EXCLUSIVE, FORCE, RECURSIVE, c
 from ._opening import Handle, Opening, close_database, reopen_lock, seconds
-from ._raw import File, SmallFile, Upload, open_to_read
+from ._raw import File, SmallFile, Upload, open_to_read, read_whole
 from ._snapshot import Snapshot, is_path, name_of
 from ._stream import PIECE, Stream
 from ._transaction import Transaction, Writable, branch_arguments, entered, not_inherited
@@ -101,7 +102,7 @@ class Hold(Owner):
 
 
 class Database(Writable):
-    """An open database, which is made if it is missing. Any thread may use it. Close it, or use it in a with statement.
+    """An open database, in a file or a bucket. A missing file is made. Any thread may use it. Close it, or use it in a with statement.
 
     Paths in the database begin at its root, with or without a slash. Each write is one commit, whose number is its revision.
     The dict that a write returns has that number as `.commit`, which is 0 if the write changed nothing.
@@ -114,10 +115,11 @@ class Database(Writable):
     - `expected_revision`: raises an Error with the code stale_revision unless the node has that revision. 0 allows any.
     - `expected_entity`: does the same unless the node is that entity. Two files of one commit have the same revision.
 
-    In another process, after a fork or a pickle, it opens its file again. A pickle has the keys in the clear.
+    In another process, after a fork or a pickle, it opens its file or URL again. A pickle has the keys in the clear.
 
     Args:
-        path: The database's file.
+        path: The database's file, or the URL of a bucket, such as "s3://lab/store". Any number of processes and machines
+            may have a URL open. A write is in the bucket when it returns, and every later read sees it.
         options: A dict of rarer options, or DUST text. It must have `"plugins": {"objects": {}}`.
             "memoryBudget" is the number of bytes for buffers and caches, 256 MiB by default.
             "compression" is "none" or "zstd", for new content. "mustExist" refuses to make the file.
@@ -132,11 +134,18 @@ class Database(Writable):
         write_timeout: How many seconds a write may wait. It then raises TimeoutError, and has changed nothing.
             If it may have been made, it raises an Error with the code unknown_outcome instead.
         maintain: Applies the policy of `set_retention` in the background. Of several processes, one does the work.
+            For a URL, it also frees the bucket's space once a day.
         fast_commits: Has no effect, because every small commit flushes the disk only once.
         checksum_reads: Lets a read verify only the checksums of its blocks, which is faster than hashing whole chunks.
+        create: Makes the database at a URL if there is none. Without it, a mistyped URL is an error.
+        storage_options: A bucket's credentials and endpoint, with the names of s3fs, gcsfs or adlfs. By default they come from the
+            environment and its profiles.
+        cache_size: How many bytes of a URL this machine caches, for all processes together. None means 10 GiB.
+        outage_timeout: For how many seconds a request to a bucket is retried. None means 60.
 
     Raises:
         Error: With the code in_use, not_a_database, newer_format, key_required, wrong_key or not_encrypted.
+            For a URL also with no_database, access_denied or not_local.
     """
 
     _prefix = "db_"
@@ -146,13 +155,17 @@ class Database(Writable):
         self, path: Path, options: Request = "plugins {objects {}}", *, read_only: bool = False,
         passphrase: str | None = None, identities: Sequence[str] | None = None, recipients: Sequence[str] | None = None,
         lock_timeout: float | None = None, shared: bool = False, write_timeout: float | None = None, maintain: bool = False,
-        fast_commits: bool | None = None, checksum_reads: bool = False,
+        fast_commits: bool | None = None, checksum_reads: bool = False, create: bool = False,
+        storage_options: Mapping[str, Any] | None = None, cache_size: int | None = None, outage_timeout: float | None = None,
     ) -> None:
         patience = None if lock_timeout is None else timedelta(seconds=lock_timeout) // timedelta(milliseconds=1)
+        outage = seconds(outage_timeout, "outage_timeout")
         keys = _without_none(passphrase=passphrase, identities=identities, recipients=recipients)
         more = _without_none(
             readOnly=read_only or None, encryption=keys or None, lockTimeout=patience, shared=shared or None,
-            maintain=maintain or None, fastCommits=fast_commits, checksumReads=checksum_reads or None,
+            maintain=maintain or None, fastCommits=fast_commits, checksumReads=checksum_reads or None, create=create or None,
+            storageOptions=dict(storage_options) if storage_options else None, cacheSize=cache_size,
+            outageTimeout=None if outage is None else milliseconds(outage),
         )
         given = value_of(parse(options or {}))
         if not isinstance(given, dict):
@@ -174,13 +187,14 @@ class Database(Writable):
 
     def _prepare(self, opening: Opening) -> None:
         self._opening = opening
+        self._has_bucket = self._is_consistent = self._downloads = self._reads_by_snapshot = opening.is_url
         self._callbacks = threading.local()
         self._unfinished = Unfinished()
         self._reads_only = False  # whether a forked child has the file open read-only, as it does until its first write
         self._read_only_handle: Handle | None = None  # the read-only handle that was used until the first write
 
     def _note_writer(self) -> None:
-        if not self._opening.options.get("readOnly"):
+        if not self._opening.options.get("readOnly") and not self._opening.is_url:
             writers[self._opening.real_path] = self
 
     def __reduce_ex__(self, _: object) -> Any:
@@ -197,7 +211,7 @@ class Database(Writable):
         """
         with reopen_lock():
             if self._is_inherited():
-                self._reads_only = not self._opening.options.get("shared")
+                self._reads_only = not (self._opening.options.get("shared") or self._opening.is_url)
                 self._handle = self._opening.reopen(self._reads_only).take()
                 self._note_bucket()
                 if not self._reads_only:
@@ -232,7 +246,13 @@ class Database(Writable):
         return self.snapshot()
 
     def _open_to_read(self, path: Path) -> File | SmallFile:
-        return self._open_file(path) if self._reads_by_snapshot else open_to_read(self, path)
+        if not self._downloads or "gevent" in sys.modules:
+            return self._open_file(path) if self._reads_by_snapshot else open_to_read(self, path)
+        self._live()
+        return self._patiently(lambda: open_to_read(self, path))
+
+    def _read_version_by_snapshot(self, path: Path) -> tuple[bytes, int]:
+        return super()._read_version_by_snapshot(path) if "gevent" in sys.modules else read_whole(self, path)
 
     def _search(self, *arguments: bytes | None) -> Search:
         if not self._reads_by_snapshot:
@@ -316,7 +336,8 @@ class Database(Writable):
 
     def _payload(self, request: Request) -> Stream:
         with document(request) as given:
-            return Stream(new_handle(c.db_plugin_stream_open, self._live(), b"objects", b"open", given), False, self)
+            handle = self._live()
+            return self._patiently(lambda: Stream(new_handle(c.db_plugin_stream_open, handle, b"objects", b"open", given), False, self))
 
     def upload(self) -> Stream:
         """Begins to store content without a name. Write to the stream, and call its finish. It waits for no transaction."""
@@ -454,7 +475,7 @@ class Database(Writable):
     def history(self, path: Path) -> list[Version]:
         """Returns the versions that a path had, the oldest first. as_of(version["since"]) shows one."""
         with tree_path(path) as name:
-            return cast("list[Version]", done(c.db_history(self._live(), name)))
+            return cast("list[Version]", self._ask(c.db_history, self._live(), name))
 
     def copy(self, source: Path, target: Path, *, at: Revision | Snapshot | None = None, exclusive: bool = False) -> Node:
         """Copies a file or directory with its attributes, and makes missing directories. No content is read or stored.
@@ -619,7 +640,7 @@ class Database(Writable):
 
     def retention(self) -> Report | None:
         """Returns the stored policy, such as {"keepWithin": "30d"}, or None."""
-        return cast("Report | None", done(c.db_retention(self._live())))
+        return cast("Report | None", self._ask(c.db_retention, self._live()))
 
     def remove_retention(self) -> None:
         """Removes the stored policy, if there is one."""
@@ -647,24 +668,26 @@ class Database(Writable):
 
         Returns the file's length as "sizeBefore" and "sizeAfter", and its use of the disk as "storedBefore" and "storedAfter",
         all in bytes. "waiting" says that a reader has kept some space for the next time.
+
+        For a URL, it also deletes from the bucket what was forgotten more than a day ago, and reports those bytes as "bucketFreed".
         """
         return cast(Report, self._call_untimed(self._wait_for_transactions(self._writer()), c.db_compact))
 
     def keys(self) -> list[Key]:
         """Returns the keys that open the file; a plain one has none."""
-        return cast("list[Key]", done(c.db_keys(self._live())))
+        return cast("list[Key]", self._ask(c.db_keys, self._live()))
 
     def add_passphrase(self, passphrase: str, label: str = "") -> Key:
         """Lets a further passphrase open an encrypted file, which can have ten keys. label is a note that `keys` shows."""
-        return cast(Key, done(c.db_add_passphrase(self._writer(), text(passphrase, "passphrase"), text(label, "label"))))
+        return cast(Key, self._ask(c.db_add_passphrase, self._writer(), text(passphrase, "passphrase"), text(label, "label")))
 
     def add_recipient(self, recipient: str) -> Key:
         """Lets the identity of a public key of age open an encrypted file, which can have ten keys."""
-        return cast(Key, done(c.db_add_recipient(self._writer(), text(recipient, "recipient"))))
+        return cast(Key, self._ask(c.db_add_recipient, self._writer(), text(recipient, "recipient")))
 
     def remove_key(self, number: int) -> None:
         """Removes a key by its "number", unless it is the last. Whoever had the key may have kept what decrypts the file."""
-        done(c.db_remove_key(self._writer(), integer(number, "number", 32)))
+        self._ask(c.db_remove_key, self._writer(), integer(number, "number", 32))
 
     def info(self) -> Report:
         """Describes the database.
@@ -675,7 +698,7 @@ class Database(Writable):
         - "storedBytes" is the size of those pieces after compression.
         - "attributeIndex" and "elementIndex" say whether the file has those indexes for queries.
         """
-        return cast(Report, done(c.db_info(self._live())))
+        return cast(Report, self._ask(c.db_info, self._live()))
 
     def hold_writes(self, cancel: Cancel | None = None) -> Hold:
         """Refuses all writes until the result is closed, so that the file can be copied: `with db.hold_writes():`.
@@ -699,11 +722,12 @@ class Database(Writable):
         if self._has_bucket and not isinstance(name, int):
             with Waits(self._live(), None) as waits:
                 return Snapshot(waits.begin(c.db_as_of_name, name, None, undo=c.snapshot_release), self)
-        return Snapshot(new_handle(c.db_as_of if isinstance(name, int) else c.db_as_of_name, self._live(), name), self)
+        handle = self._live()
+        return self._patiently(lambda: Snapshot(new_handle(c.db_as_of if isinstance(name, int) else c.db_as_of_name, handle, name), self))
 
     def _revision(self, revision: Revision) -> int:
         name = name_of(revision)
-        return name if isinstance(name, int) else number(c.db_find_revision, self._live(), name)
+        return name if isinstance(name, int) else self._patiently(partial(number, c.db_find_revision, self._live(), name))
 
     def set_tag(self, name: str, revision: Revision = "latest") -> None:
         """Names a revision, which forget then keeps. A tag that exists is moved."""
@@ -717,7 +741,7 @@ class Database(Writable):
 
     def tags(self) -> list[Tag]:
         """Returns the tags in the order of their names."""
-        return cast("list[Tag]", done(c.db_tags(self._live())))
+        return cast("list[Tag]", self._ask(c.db_tags, self._live()))
 
     def backup(self, path: Path, progress: OnProgress = None, cancel: Cancel | None = None) -> None:
         """Copies the database to a new file, while others read and write.

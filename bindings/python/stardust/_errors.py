@@ -125,6 +125,7 @@ _BY_CODE: dict[str, tuple[type[Error], int]] = {
     "read_only": (NotPermitted, errno.EROFS),
     "key_required": (NotPermitted, errno.EACCES),
     "wrong_key": (NotPermitted, errno.EACCES),
+    "access_denied": (NotPermitted, errno.EACCES),
 }
 _BY_STATUS: dict[int, tuple[type[Error], int]] = {
     INVALID_ARGUMENT: (Invalid, errno.EINVAL),
@@ -168,6 +169,11 @@ def timed_out(cause: Error | None = None) -> Error:
     """Returns the error of a write whose time is over. cause is what the library has said when it was canceled."""
     message = "canceled (timed_out): the write was not made in time, and has changed nothing"
     return _restore(CANCELED, "timed_out", "", f"{message} ({cause})" if cause else message)
+
+
+def unknown_outcome() -> Error:
+    """Returns the error of a write whose caller no longer waits for the bucket's answer."""
+    return _restore(IO, "unknown_outcome", "", "io_error (unknown_outcome): the bucket has not answered, so the write may or may not succeed")
 
 
 def stale(message: str) -> Error:

@@ -1,7 +1,8 @@
 """The databases of fsspec's file systems, which nobody closes.
 
 A database is closed when its last loan ends. If it stayed open, its latest commits would stay in the
-log beside the file, and programs that do not share it would wait.
+log beside the file, and programs that do not share it would wait. A bucket's URL has neither problem, and
+takes several requests to open, so it stays open until the program ends.
 """
 
 from __future__ import annotations
@@ -15,12 +16,14 @@ from contextlib import suppress
 from typing import Any, Callable
 
 from ._database import Database, writers
+from ._errors import Error, invalid
 from ._library import after_fork
-from ._opening import before_writing
+from ._opening import before_writing, is_url
 
 _SWEEP_INTERVAL = 0.1  # seconds between two checks for idle databases
 # A program that has not asked to share the file may rely on having it to itself.
 _WRITER = {"shared": True, "sharedOnly": True}
+_CLOUD_VARIABLES = "AWS_", "AZURE_", "GOOGLE_", "STORAGE_EMULATOR_"
 
 
 class Loan:
@@ -63,7 +66,7 @@ class _SharedDatabase:
 
 
 _lock = threading.RLock()  # the collector may end a file while this thread borrows a database
-_lent: dict[tuple[str, int, str, bool], _SharedDatabase] = {}  # by path, inode, options, and whether it is written
+_lent: dict[tuple[str, int, str, bool], _SharedDatabase] = {}  # by path, inode or a URL's settings, options, and whether it is written
 _sweeper: threading.Thread | None = None
 
 
@@ -87,6 +90,31 @@ def borrow(path: str, write: bool, options: dict[str, Any], lock_timeout: float 
         loan = Loan(lent.database, lent, keep_open)
         _lent[path, _inode(path), repr(options), write] = lent
         return loan
+
+
+def borrow_url(url: str, options: dict[str, Any], settings: int) -> Loan:
+    """Lends the database at a URL, as borrow does. settings is the result of cloud_settings."""
+    with _lock:
+        key = url, settings, repr(options), True
+        if key not in _lent:
+            try:
+                _lent[key] = _SharedDatabase(_open(url, True, None, **options))
+            except Error as error:
+                if error.code == "no_database":  # fsspec would show a FileNotFoundError as a missing file or an empty directory
+                    raise invalid(str(error)) from error
+                raise
+            _lent[key].until = float("inf")
+        return Loan(_lent[key].database, _lent[key])
+
+
+def cloud_settings() -> int:
+    """Returns a hash of the variables that say where a URL leads, and with which credentials."""
+    return hash(frozenset(item for item in os.environ.items() if item[0].startswith(_CLOUD_VARIABLES)))
+
+
+def close_idle(path: str) -> None:
+    """Closes the databases at a path or URL that have no loan."""
+    _close_unused(path)
 
 
 def _open(path: str, write: bool, lock_timeout: float | None, passphrase: str | None, identities: Any, **more: Any) -> Database:
@@ -139,7 +167,7 @@ def _sweep() -> None:
         time.sleep(_SWEEP_INTERVAL)
         with _lock:
             _close_unused(when_due=True)
-            if not _lent:
+            if all(is_url(key[0]) for key in _lent):
                 _sweeper = None
                 return
 

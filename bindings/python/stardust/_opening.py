@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import atexit
 import os
+import re
+import sys
 import threading
 import time
 import weakref
@@ -11,11 +13,14 @@ from typing import Any, Callable, ContextManager
 
 from ._calls import Owner, document, done
 from ._errors import Error, invalid
+from ._interrupt import interruptible
 from ._library import after_fork, c
 from ._log import log
 from ._types import Path
+from ._watch import Cancel
 
 _LOCK_TIMEOUT, _LOCK_STEP = 5000, 250  # milliseconds; Ctrl-C is noticed between two steps
+_URL = re.compile(r"[a-zA-Z][a-zA-Z0-9+.-]+://")  # as the library tells a URL from a path
 
 # Hooks that get the real path of a database before it is opened for writing. Each reports whether fsspec is writing
 # that file.
@@ -23,6 +28,7 @@ before_writing: list[Callable[[str], bool]] = []
 
 _reopening = threading.RLock()
 _temporary: weakref.WeakSet[Owner] = weakref.WeakSet()
+_of_worker: list[weakref.WeakSet[Owner]] = []  # has one set once this process has arranged to close them
 
 
 @atexit.register
@@ -30,6 +36,24 @@ def _close_temporary() -> None:
     """Closes the temporary databases at exit, since Python does not promise to collect them."""
     for database in list(_temporary):
         database._close_unasked()
+
+
+def close_with_worker(database: Owner) -> None:
+    """Closes a database when this process ends, if that is a worker of multiprocessing. A worker ends without collecting
+    its objects, and its last downloads would be lost to the cache.
+    """
+    util, process = sys.modules.get("multiprocessing.util"), sys.modules.get("multiprocessing.process")
+    if util and process and process.parent_process():
+        if not _of_worker:
+            util.Finalize(None, _close_those_of_worker, exitpriority=-1000)
+            _of_worker.append(weakref.WeakSet())
+        _of_worker[0].add(database)
+
+
+def _close_those_of_worker() -> None:
+    if all(thread.daemon or thread is threading.current_thread() for thread in threading.enumerate()):  # others may still use them
+        for database in list(_of_worker[0]):
+            database._close_unasked()
 
 
 def reopen_lock() -> ContextManager[object]:
@@ -40,6 +64,7 @@ def reopen_lock() -> ContextManager[object]:
 def _reset() -> None:
     global _reopening
     _reopening = threading.RLock()
+    _of_worker.clear()
 
 
 after_fork(_reset)
@@ -49,6 +74,11 @@ def seconds(value: float | None, name: str) -> float | None:
     if value is not None and not value >= 0:
         raise invalid(f"{name}: {value} seconds; it cannot be negative")
     return value
+
+
+def is_url(path: Path) -> bool:
+    """Reports whether a database's path is the URL of a bucket."""
+    return bool(_URL.match(os.fsdecode(path)))
 
 
 def file_name(path: Path) -> str:
@@ -63,7 +93,10 @@ def close_database(handle: int) -> None:
         log.leave(handle)
     finally:
         try:
-            done(c.db_close(handle))
+            if c.db_downloads(handle):
+                interruptible(lambda: done(c.db_close(handle)))
+            else:
+                done(c.db_close(handle))
         except Error as error:
             if error.code != "not_finished":  # _unfinished.py reports those files, since it also knows the collected ones
                 raise
@@ -80,12 +113,23 @@ class Handle(Owner):
         return handle
 
 
+def _open_url(url: bytes, options: dict[str, Any]) -> Handle:
+    def open_handle() -> Handle:
+        handle = Handle()
+        handle._acquire(c.db_open_until, url, given, cancel._handle)
+        return handle
+
+    with document(options) as given, Cancel() as cancel:
+        return interruptible(open_handle, cancel.now, Handle.close)
+
+
 class Opening:
-    """A database's file and options. It can be pickled."""
+    """A database's file or URL, and its options. It can be pickled."""
 
     def __init__(self, file: bytes, options: dict[str, Any], write_timeout: float | None) -> None:
         self._file = file
-        self.real_path = os.path.realpath(os.fsdecode(file))
+        self.is_url = is_url(file)
+        self.real_path = os.fsdecode(file) if self.is_url else os.path.realpath(os.fsdecode(file))
         self.options = options
         self.write_timeout = write_timeout
 
@@ -100,9 +144,11 @@ class Opening:
         the file.
         """
         options = {**self.options, "mustExist": True}
+        options.pop("create", None)
         options.pop("compression", None)  # the file stores this setting, and passing it would prevent opening as a guest
         if reads_only:
             options["readOnly"] = True
+        if reads_only or self.is_url:
             options.pop("maintain", None)
         handle = Handle()
         self._acquire(handle, os.fsencode(self.real_path), options)
@@ -110,6 +156,9 @@ class Opening:
 
     def _acquire(self, owner: Owner, file: bytes, options: dict[str, Any]) -> None:
         """Opens the file for owner. Waits for another writer's lock in short steps, so that Ctrl-C is noticed."""
+        if self.is_url:
+            owner._handle = _open_url(file, options).take()
+            return log.follow(owner._handle)
         timeout = options.get("lockTimeout", _LOCK_TIMEOUT)
         is_lent = not options.get("readOnly") and any(prepare(self.real_path) for prepare in before_writing)
         if is_lent and timeout and not options.get("shared"):  # the caller might wait for its own open file

@@ -12,6 +12,7 @@ _PHRASES = {
     "raise Options.MemoryBudget": 'raise "memoryBudget" in the options of Database',
     "with Options.AcceptMissingLog": 'with "acceptMissingLog": True in the options of Database',
     "with Repair, or with stardust check": "with stardust check",
+    "with the option create": "with create=True",
     "set KeepLast to 1": "set keep_last to 1",
     "give ExpectedRevision too": "give expected_revision too",
     "conflicts with ExpectedRevision": "conflicts with expected_revision",
@@ -26,7 +27,7 @@ _ARGUMENTS = {
     "checksumReads": "checksum_reads", "fastCommits": "fast_commits", "lockTimeout": "lock_timeout", "readOnly": "read_only",
     "keepLast": "keep_last", "keepHourly": "keep_hourly", "keepDaily": "keep_daily", "keepWeekly": "keep_weekly",
     "keepMonthly": "keep_monthly", "keepYearly": "keep_yearly", "keepWithin": "keep_within",
-    "dryRun": "dry_run",
+    "cacheSize": "cache_size", "dryRun": "dry_run", "outageTimeout": "outage_timeout", "storageOptions": "storage_options",
     "orderBy": "order_by", "pathPattern": "path_pattern", "minSize": "min_size", "maxSize": "max_size", "omitAttributes": "omit_attributes",
 }
 _LEADING_NAME = re.compile(r"(?:options: |(?P<edit>edit \d+ \(.*?\): ))?(?P<name>[\w.]+)(?=: |\[| can't be )")

@@ -16,7 +16,7 @@ from ._library import c
 from ._stream import PIECE, Stream
 from ._types import Path, Report, WriteOptions
 from ._unfinished import Unfinished
-from ._view import Reader, take_buffer
+from ._view import Reader, ResultBuffer, take_buffer
 
 _SMALL_FILE_SIZE = 32 << 10  # bytes of a file that is read whole when it is opened
 
@@ -106,6 +106,23 @@ def open_to_read(database: Reader, path: Path) -> File | SmallFile:
     except Error as error:
         error.filename = os.fspath(path)
         raise
+    finally:
+        buffer.give_back()
+        if snapshot:
+            c.snapshot_release(snapshot)
+
+
+def read_whole(database: Reader, path: Path) -> tuple[bytes, int]:
+    """Returns a file's content and revision. However large the file is, a live database catches up only once."""
+    buffer, snapshot = take_buffer(), c_uint64()
+    try:
+        with tree_path(path) as name:
+            done(c.db_read_and_keep(database._live(), name, *buffer.for_a_file, byref(snapshot)))
+            whole = buffer
+            if buffer.version.size > buffer.size:
+                whole = ResultBuffer(buffer.version.size)
+                done(c.snapshot_read_file(snapshot.value, name, *whole.for_a_file))
+            return whole.bytes[:whole.version.size], whole.version.revision
     finally:
         buffer.give_back()
         if snapshot:

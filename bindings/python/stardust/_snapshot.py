@@ -5,7 +5,8 @@ from __future__ import annotations
 import os
 import threading
 from contextlib import nullcontext
-from datetime import date, datetime, timezone
+from datetime import date, datetime
+from functools import partial
 from typing import IO, Any, BinaryIO, Callable, ContextManager, Iterator, Literal, Mapping, NoReturn, TextIO, cast, overload
 
 from ._calls import HELD_ELSEWHERE, document, done, integer, local_path, new_handle, number, parse, text, tree_path, value_of, write_options
@@ -16,9 +17,11 @@ from ._opening import reopen_lock
 from ._raw import File, Opener
 from ._stream import Stream
 from ._types import Attributes, NewAttributes, Node, Path, Place, Report, Request, Revision
+from ._values import in_utc
 from ._watch import Cancel, OnProblem, OnProgress, Watch
 
 _PAGE = 1000  # nodes of a listing that one call fetches
+_PREFETCHED = 4096  # the most files that one call downloads
 
 _TextMode = Literal["r", "rt", "w", "wt", "x", "xt", "a", "at", "r+", "w+", "x+", "a+"]
 _BinaryMode = Literal["rb", "wb", "xb", "ab", "r+b", "w+b", "x+b", "a+b", "rb+", "wb+", "xb+", "ab+"]
@@ -63,7 +66,8 @@ class View(Opener):
     def call(self, operation: str, request: Request) -> Any:
         """Runs a low-level read, as `Database.call` does."""
         with document(request) as given:
-            return value_of(new_handle(self._function("call"), self._live(), b"objects", text(operation, "operation"), given))
+            arguments = self._live(), b"objects", text(operation, "operation"), given
+            return self._patiently(lambda: value_of(new_handle(self._function("call"), *arguments)))
 
     def export(
         self, entity: Place, to: Path, options: Request = None,
@@ -159,7 +163,7 @@ def is_path(place: Place) -> bool:
 def name_of(revision: Revision) -> int | bytes:
     """Returns a revision's number, or its name as a C string."""
     if isinstance(revision, datetime):
-        exact = revision.astimezone(timezone.utc).replace(tzinfo=None).isoformat(timespec="microseconds")
+        exact = in_utc(revision).isoformat(timespec="microseconds")
         revision = exact + "999Z"  # the end of that microsecond: commits have nanoseconds
     elif isinstance(revision, date):
         revision = f"{revision.ctime()[:3]} {revision.isoformat()}"  # with its weekday, since no tag has a space
@@ -189,11 +193,12 @@ class Snapshot(View):
     def __init__(self, handle: int, database: View) -> None:
         self._handle = handle
         self._database, self._callbacks = database, database._callbacks
+        self._downloads = database._downloads
         self._number = number(c.snapshot_revision, handle)
 
     def __reduce_ex__(self, _: object) -> Any:
         held = HELD_ELSEWHERE if self._held[0] else (0, 0)
-        return object.__new__, (type(self),), {"_held": held, "_database": self._database, "_number": self._number}
+        return object.__new__, (type(self),), {"_held": held, "_database": self._database, "_number": self._number, "_downloads": self._downloads}
 
     def _reopen(self) -> None:
         with reopen_lock():
@@ -203,6 +208,15 @@ class Snapshot(View):
 
     def _end(self, handle: int) -> None:
         c.snapshot_release(handle)
+
+    def _in_downloaded_groups(self, paths: list[str]) -> Iterator[list[str]]:
+        """Yields the paths in groups, each once its files were downloaded together. The caller then reads them without a request."""
+        start = 0
+        while start < len(paths):
+            with document(cast(Request, paths[start:start + _PREFETCHED])) as given:
+                count = self._patiently(partial(number, c.snapshot_prefetch, self._live(), given))
+            yield paths[start:start + count]
+            start += count
 
     def revision(self) -> int:
         """Returns the number of the revision that this snapshot shows."""

@@ -10,6 +10,7 @@ from typing import Any, Callable
 
 from ._calls import Owner, as_bytes, done, integer
 from ._errors import invalid
+from ._interrupt import interruptible
 from ._library import c
 from ._types import Report
 from ._waits import Waits
@@ -25,6 +26,7 @@ class Stream(Owner, io.RawIOBase):
         self._handle, self._upload = handle, upload
         self._source = source  # keeps the database or snapshot from being collected and closed
         self._waits = waits
+        self._downloads = not upload and getattr(source, "_downloads", False)
         self.mode = "wb" if upload else "rb"
 
     def _end(self, handle: int) -> None:
@@ -67,13 +69,20 @@ class Stream(Owner, io.RawIOBase):
     def readinto(self, buffer: Any) -> int:
         """Reads into a buffer, and returns the number of bytes. That is 0 at the end."""
         length, count = memoryview(buffer).nbytes, c_size_t()
+        if self._downloads:
+            data = self._download_next(length)
+            memoryview(buffer).cast("B")[:len(data)] = data
+            return len(data)
         done(c.stream_read(self._live(), (ctypes.c_char * length).from_buffer(buffer), length, byref(count)))
         return count.value
 
     def read(self, size: int | None = -1) -> bytes:
         """Returns up to size bytes, and by default all that are left."""
         left = max(self.size() - self.tell(), 1)  # at least 1, so that the library refuses a read of an upload
-        buffer = bytearray(left if size is None or size < 0 else min(size, left))
+        length = left if size is None or size < 0 else min(size, left)
+        if self._downloads:
+            return bytes(self._download_next(length))
+        buffer = bytearray(length)
         del buffer[self.readinto(buffer):]
         return bytes(buffer)
 
@@ -85,10 +94,26 @@ class Stream(Owner, io.RawIOBase):
         """Reads up to length bytes at an offset, without moving the position."""
         if length < 0:
             raise invalid(f"length: {length} is negative")
+        if self._downloads:
+            return bytes(self._download(length, integer(offset, "offset")))
         length = min(length, self.size())
         buffer, count = ctypes.create_string_buffer(length), c_size_t()
         done(c.stream_read_at(self._live(), buffer, length, integer(offset, "offset"), byref(count)))
         return buffer.raw[: count.value]
+
+    def _download(self, length: int, offset: int) -> memoryview:
+        """Reads at an offset from a stream that may wait for a bucket. An interrupted read goes on, so it has a buffer of its own."""
+        length = min(length, max(self.size() - offset, 0), self.size())
+        handle, buffer, count = self._live(), ctypes.create_string_buffer(length), c_size_t()
+        interruptible(lambda: done(c.stream_read_at(handle, buffer, length, offset, byref(count))))
+        return memoryview(buffer).cast("B")[:count.value] if length else memoryview(b"")
+
+    def _download_next(self, length: int) -> memoryview:
+        """Reads at the position, which an interrupt leaves as it was."""
+        position = self.tell()
+        data = self._download(length, position)
+        self.seek(position + len(data))
+        return data
 
     def seek(self, offset: int, whence: int = os.SEEK_SET) -> int:
         """Moves a reader's position, and returns it. whence is os.SEEK_SET, os.SEEK_CUR or os.SEEK_END."""

@@ -27,8 +27,9 @@ from ._calls import (
 )
 from ._errors import Error, closed, invalid
 from ._file import open_file
+from ._interrupt import interruptible
 from ._library import DIRECTORY, EXCLUSIVE, FORCE, IF_EXISTS, RECURSIVE, c
-from ._opening import Opening, seconds
+from ._opening import Opening, close_with_worker, seconds
 from ._raw import File, Opener, Upload
 from ._snapshot import Snapshot, View, name_of
 from ._stream import PIECE
@@ -71,7 +72,10 @@ class Writable(View):
         """
         self._has_bucket = bool(c.db_is_live(self._handle))
         self._is_consistent = bool(c.db_is_consistent(self._handle))
-        self._reads_by_snapshot = self._is_consistent and "gevent" in sys.modules
+        self._downloads = bool(c.db_downloads(self._handle))
+        self._reads_by_snapshot = self._opening.is_url or (self._is_consistent and "gevent" in sys.modules)
+        if self._downloads:
+            close_with_worker(self)
 
     def _new_upload(self, stream: int, waits: Waits) -> Upload:
         upload = Upload(stream, True, self, waits)
@@ -199,13 +203,17 @@ class Transaction(Opener):
 
     def __init__(self, database: Writable, waits: Waits | None = None, message: str = "") -> None:
         self._database = database
+        self._downloads = database._downloads
         self._message = text(message, "message")
         self._failure: BaseException | None = None
         self._thread = threading.get_ident()  # the thread that began the transaction, or is in its with statement
         self._waits = waits or Waits(database._writer(), database._opening.write_timeout)
 
     def _begin(self) -> Self:
-        self._handle = self._waits.handle(c.db_batch, 0)
+        if self._downloads:
+            self._handle = interruptible(lambda: self._waits.handle(c.db_batch, 0), self._waits.cancel, c.batch_release)
+        else:
+            self._handle = self._waits.handle(c.db_batch, 0)
         return self
 
     @contextmanager

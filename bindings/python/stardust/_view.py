@@ -12,11 +12,13 @@ import threading
 import weakref
 from contextlib import ExitStack, contextmanager, nullcontext
 from contextvars import ContextVar
-from typing import TYPE_CHECKING, Any, Callable, ContextManager, Iterator, Mapping, Sequence, cast
+from functools import partial
+from typing import TYPE_CHECKING, Any, Callable, ContextManager, Iterator, Mapping, Sequence, TypeVar, cast
 
 from ._calls import Owner, done, integer, text, tree_path
 from ._errors import Error, invalid
 from ._find import Kind, QueryOptions, Search, facet_pairs, find_arguments
+from ._interrupt import can_be_interrupted, interruptible
 from ._library import IF_EXISTS, NAMES, CListing, CVersion, c
 from ._types import Facet, Filter, Match, Node, Path, Stat
 from ._waits import Waits
@@ -27,6 +29,8 @@ if TYPE_CHECKING:
 _BUFFER_SIZE = 256 << 10  # bytes; enough for a page of a listing, and for most files
 _NODE = struct.Struct("=4q12xi64s8x40s")  # stardust_node, without the time's numbers
 _KINDS = None, "file", "directory"
+
+_T = TypeVar("_T")
 
 
 class ResultBuffer:
@@ -121,7 +125,16 @@ class Reader(Owner):
     """Reads files and directories. Paths begin at the root, with or without a slash."""
 
     _prefix: str  # the prefix of this class's functions in the C library, such as "db_"
-    _reads_by_snapshot = False  # whether reads first take a snapshot, since other greenlets can run during that wait
+    _reads_by_snapshot = False  # whether reads first take a snapshot, since Ctrl-C and other greenlets get through during that wait
+    _downloads = False  # whether this process reads from a bucket
+
+    def _ask(self, function: Callable[..., int], *arguments: object) -> Any:
+        """Calls a function of the library that may wait for a bucket, and returns its document."""
+        return self._patiently(lambda: done(function(*arguments)))
+
+    def _patiently(self, call: Callable[[], _T]) -> _T:
+        """Makes a call that may wait for a bucket, such that Ctrl-C ends the wait. The call may run on another thread."""
+        return interruptible(call) if self._downloads else call()
 
     def _function(self, name: str) -> Callable[..., int]:
         return cast("Callable[..., int]", getattr(c, self._prefix + name))
@@ -136,9 +149,11 @@ class Reader(Owner):
 
     def read_version(self, path: Path) -> tuple[bytes, int]:
         """Returns a file's content, and the revision that a write which depends on it should expect."""
+        if self._downloads and can_be_interrupted():
+            self._live()  # in a new process, this opens the database, which has its own way to end early
+            return interruptible(partial(Reader.read_version, self, path))
         if self._reads_by_snapshot:
-            with tree_path(path), self._at_one_revision() as view:
-                return view.read_version(path)
+            return self._read_version_by_snapshot(path)
         read = getattr(c, self._prefix + "read_file")
         buffer = take_buffer()
         try:  # without tree_path, which would cost a fifth of this call's time
@@ -154,6 +169,10 @@ class Reader(Owner):
             raise
         finally:
             buffer.give_back()
+
+    def _read_version_by_snapshot(self, path: Path) -> tuple[bytes, int]:
+        with tree_path(path), self._at_one_revision() as view:
+            return view.read_version(path)
 
     def read_text(self, path: Path, encoding: str | None = None, errors: str | None = None) -> str:
         """Returns a file's whole text. encoding and errors are those of the built-in open, with UTF-8 as the default."""

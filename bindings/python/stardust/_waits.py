@@ -16,12 +16,13 @@ from typing import Any, Callable
 from . import _pool
 from ._calls import done
 from ._commits import Bound
-from ._errors import CANCELED, Error, timed_out
+from ._errors import CANCELED, Error, timed_out, unknown_outcome
 from ._library import BACKGROUND, IF_FREE, c
 from ._watch import Cancel
 
 _FIRST_STEP, STEP = 2, 50  # milliseconds of the first and of each later wait for a job; most writes need only one
 _GEVENT_STEP = 0.002  # seconds between two polls of a job under gevent
+_LAST_WAIT = 1  # seconds for which an interrupted caller still waits for a bucket
 _MAY_HAVE_WRITTEN = "unknown_outcome", "partly_undone"  # codes that a timeout or an interrupt must not hide
 
 Undo = Callable[[Any], object]
@@ -163,10 +164,20 @@ class Waits:
 
     def _give_up(self, job: c_uint64, interrupt: BaseException, undo: Undo | None) -> None:
         self.cancel()
+        began = time.monotonic()
         while not c.result_wait(byref(job), STEP):
-            pass
+            if self.has_waited_enough(began):
+                c.result_release(job.value)
+                interrupt.__cause__ = unknown_outcome()
+                return
         drop(job.value, interrupt, undo)
         self.tell_trackers()
+
+    def has_waited_enough(self, began: float) -> bool:
+        """Reports whether an interrupted caller should leave its call behind. A commit that was sent to a bucket cannot be
+        canceled, and its answer may never come.
+        """
+        return time.monotonic() - began > _LAST_WAIT and bool(c.db_downloads(self._database))
 
     def raise_if_timed_out(self) -> None:
         """Raises if the timeout has passed. A call may succeed just as that happens, and later calls must say why

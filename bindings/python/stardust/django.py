@@ -33,7 +33,7 @@ from django.utils.http import http_date  # type: ignore[import]
 
 from ._database import Database
 from ._errors import Error
-from ._opening import file_name
+from ._opening import file_name, is_url
 from ._types import Erased, Path, Stat
 
 _NAMES_TO_TRY = 100  # a subclass whose get_available_name returns a taken name must not loop for ever
@@ -102,8 +102,8 @@ def _without_keys(arguments: _Arguments, options: Mapping[str, Any]) -> _Argumen
     """Returns a storage's arguments with _WITHHELD in place of the keys among its options. It compares values, since a subclass
     may take a key under any name.
     """
-    keys = [options.get("passphrase"), options.get("identities")]
-    if "encryption" in (options.get("options") or ""):
+    keys = [options.get("passphrase"), options.get("identities"), options.get("storage_options")]
+    if any(name in (options.get("options") or "") for name in ("encryption", "storageOptions")):
         keys.append(options["options"])
 
     def without_key(value: Any) -> Any:
@@ -116,12 +116,12 @@ def _without_keys(arguments: _Arguments, options: Mapping[str, Any]) -> _Argumen
 class StardustStorage(Storage):  # type: ignore[misc]
     """Keeps files in a database, which any number of threads and processes share. It opens that at its first use.
 
-    database is the database's file, and location the directory in it that has this storage's files.
+    database is the database's file or a bucket's URL, and location the directory in it that has this storage's files.
     base_url is where they are served; None means MEDIA_URL. retention has the keywords of
     Database.set_retention: that policy is stored, and applied. With allow_overwrite, save replaces
     the file of a taken name. Other options are keywords of Database.
 
-    A storage with a key cannot be written into a migration, so give a field a function that returns it.
+    A storage with a key or with storage_options cannot be written into a migration, so give a field a function that returns it.
     """
 
     def __init__(
@@ -129,8 +129,8 @@ class StardustStorage(Storage):  # type: ignore[misc]
         retention: Mapping[str, Any] | None = None, allow_overwrite: bool = False, **options: Any,
     ) -> None:
         if not database:
-            raise ImproperlyConfigured('StardustStorage needs the option "database", which is the path of its file')
-        self._file = os.path.abspath(file_name(database))
+            raise ImproperlyConfigured('StardustStorage needs the option "database", which is the path of its file or the URL of its bucket')
+        self._file = os.fsdecode(database) if is_url(database) else os.path.abspath(file_name(database))
         self._options: dict[str, Any] = {"shared": True, "maintain": retention is not None, **options}
         self._constructor_args: _Arguments = _without_keys(self._constructor_args, options)  # what deconstructible gives a migration
         self._retention = retention
@@ -152,9 +152,14 @@ class StardustStorage(Storage):  # type: ignore[misc]
 
     def _open_database(self) -> tuple[Database, bool]:
         """Opens the database, and reports whether the retention policy has been stored."""
-        if not self._options.get("read_only"):
+        if not self._options.get("read_only") and not is_url(self._file):
             os.makedirs(os.path.dirname(self._file), exist_ok=True)
-        database = Database(self._file, **self._options)
+        try:
+            database = Database(self._file, **self._options)
+        except Error as error:
+            if error.code == "no_database":  # as a FileNotFoundError, it would pass for a missing file
+                raise ImproperlyConfigured(str(error)) from error
+            raise
         try:
             return database, self._retention is None or _try_store_policy(database, self._retention)
         except BaseException:
@@ -222,7 +227,7 @@ class StardustStorage(Storage):  # type: ignore[misc]
     def exists(self, name: Path) -> bool:
         """Reports whether a file or directory has the name."""
         place = self._path_of(name)
-        if not ("_database" in self.__dict__ or self._options.get("read_only") or os.path.lexists(self._file)):
+        if not ("_database" in self.__dict__ or self._options.get("read_only") or is_url(self._file) or os.path.lexists(self._file)):
             return False  # without making the file, which may yet be restored
         return "\0" not in place and self.database.exists(place)
 

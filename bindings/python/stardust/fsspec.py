@@ -2,6 +2,7 @@
 
     pandas.read_parquet("stardust://sales/2026.parquet", storage_options={"database": "/srv/data.stardust"})
     files = fsspec.filesystem("stardust", database="data.stardust", as_of="yesterday")
+    lake = fsspec.filesystem("stardust", database="s3://lab/store", target_options={"profile": "lab"})
 
 The environment variable FSSPEC_STARDUST_DATABASE names the database for the libraries that take no options.
 Only this module needs fsspec, which finds it by the wheel's entry point.
@@ -17,7 +18,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from datetime import datetime, timezone
 from functools import partial, partialmethod
 from glob import has_magic
-from typing import Any, Callable, Iterator, Sequence, cast
+from typing import Any, Callable, Iterator, Mapping, Sequence, cast
 
 from fsspec import AbstractFileSystem  # type: ignore[import]
 from fsspec.compression import compr  # type: ignore[import]
@@ -34,8 +35,8 @@ from ._fsspec_edits import Edits
 from ._fsspec_output import Output
 from ._fsspec_paths import Found, Matches, ancestors, expand, normalize, pattern_of, plan_copy, to_library_pattern
 from ._fsspec_transaction import FileSystemTransaction
-from ._lending import Loan, before_exit, borrow
-from ._opening import file_name, seconds
+from ._lending import Loan, before_exit, borrow, borrow_url, close_idle, cloud_settings
+from ._opening import file_name, is_url, seconds
 from ._raw import Opener
 from ._snapshot import Snapshot
 from ._transaction import Transaction
@@ -45,6 +46,7 @@ from ._view import this_thread
 # The options that fsspec and its users pass to every file system. They are ignored, since this one caches no
 # listings.
 _COMMON_OPTIONS = {"asynchronous", "loop", "batch_size", "use_listings_cache", "listings_expiry_time", "max_paths", "auto_mkdir"}
+_SCHEMES = {"s3": "s3", "s3a": "s3", "gs": "gs", "gcs": "gs", "az": "az", "abfs": "az"}  # by the protocols of fsspec
 
 
 class _PerCloneState:
@@ -59,9 +61,10 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
     """The files of a database. Any thread may use it, and any number of processes may write at once.
 
     Args:
-        database: The path of the database's file, which the first write makes. Or an open Database.
+        database: The path of the database's file, which the first write makes. Or a bucket's URL, or an open Database.
         as_of: A revision to read, as `stardust.Database.as_of` takes it. Writes are then refused.
-        keep_open: For how many seconds the file stays open after a call. Set it for many small calls.
+        keep_open: For how many seconds the file stays open after a call. Set it for many small calls. A URL stays open anyway.
+        target_options: A bucket's credentials and endpoint, as the storage_options of `stardust.Database`.
 
     fsspec passes fo, target_protocol and target_options for a URL with "::". The other options are those of `stardust.Database`.
     """
@@ -75,15 +78,16 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
         self, database: Path | Database | None = None, *, as_of: Revision | None = None,
         passphrase: str | None = None, identities: Sequence[str] | None = None, lock_timeout: float | None = None,
         write_timeout: float | None = None, keep_open: float = 0, fast_commits: bool | None = None, checksum_reads: bool = False,
-        fo: Path | None = None, target_protocol: str | None = None, target_options: object = None, **common: object,
+        create: bool = False, cache_size: int | None = None, outage_timeout: float | None = None,
+        fo: Path | None = None, target_protocol: str | None = None, target_options: Mapping[str, Any] | None = None, **common: object,
     ) -> None:
         self._snapshot, self._listed = None, {}
         super().__init__()
         unknown = sorted(set(common) - _COMMON_OPTIONS)
         if unknown:
             raise TypeError(f"unexpected option {unknown[0]!r}")
-        if target_protocol not in (None, "file", "local"):  # fsspec gives what follows :: as fo and target_protocol
-            raise invalid(f"the database must be a local file, not one in {target_protocol}://")
+        if fo is not None and target_protocol not in (None, "file", "local"):  # fsspec gives what follows :: as fo and target_protocol
+            fo = _bucket_url(target_protocol, os.fsdecode(fo))
         if fo is not None and database == conf.get("stardust", {}).get("database"):
             database = None  # fsspec has added the configured default, which a URL's own database overrides
         source = fo if database is None else database
@@ -92,9 +96,13 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
         if database is not None and fo is not None:
             raise invalid("the database is named twice: after :: and by the option database")
         self._database: Database | str
-        self._database = source if isinstance(source, Database) else os.path.realpath(os.path.expanduser(file_name(source)))
+        self._database = source if isinstance(source, Database) else _absolute(source)
+        self._url = self._database if isinstance(self._database, str) and is_url(self._database) else None
+        self._settings = cloud_settings() if self._url else 0
         self._options: dict[str, Any] = {"passphrase": passphrase, "identities": identities, "write_timeout": write_timeout}
-        self._options.update(fast_commits=fast_commits, checksum_reads=checksum_reads)
+        self._options.update(fast_commits=fast_commits, checksum_reads=checksum_reads, create=create and bool(self._url))
+        is_chained_file = target_protocol in ("file", "local")  # its target_options are those of fsspec's local file system
+        self._options.update(cache_size=cache_size, outage_timeout=outage_timeout, storage_options=None if is_chained_file else target_options)
         self._keep_open = seconds(keep_open, "keep_open") or 0
         self._lock_timeout = lock_timeout
         self._revision: int | None = None
@@ -105,6 +113,7 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
     def __reduce__(self) -> tuple[Any, ...]:
         """Gives another process the same file and revision, whatever their names mean by then."""
         options = {"as_of": self._revision, "lock_timeout": self._lock_timeout, "keep_open": self._keep_open, **self._options}
+        options["target_options"] = options.pop("storage_options")
         return partial(type(self), **options), (self._database,)
 
     @property
@@ -122,7 +131,18 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
             raise read_only("a file system with as_of cannot be written to")
         if isinstance(self._database, Database):
             return Loan(self._database)
+        if self._url:
+            return borrow_url(self._url, self._options, self._settings)
         return borrow(self._database, write, self._options, self._lock_timeout, self._keep_open)
+
+    def invalidate_cache(self, path: str | None = None) -> None:
+        """Makes the next call open the database anew, as is needed after the one at a URL was replaced. Reads are never stale without it.
+
+        It does nothing if a path is given.
+        """
+        if self._url and path is None and not self._intrans:
+            close_idle(self._url)
+        super().invalidate_cache(path)
 
     def _edit(self, change: Callable[[Edits], None], reads: bool = True) -> None:
         """Makes a change in the open transaction, or else in one of its own."""
@@ -135,7 +155,7 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
             db.atomically(lambda batch: change(Edits(batch, self._with_view(batch), is_single=True)))
 
     def _has_file(self) -> bool:
-        return not isinstance(self._database, str) or os.path.exists(self._database)
+        return not isinstance(self._database, str) or bool(self._url) or os.path.exists(self._database)
 
     @contextmanager
     def _view(self) -> Iterator[Opener]:
@@ -271,7 +291,15 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
         """Returns a file's content. For a pattern or a list, it returns a dict of contents by path, all of one revision."""
         if isinstance(path, str) and not has_magic(path) and not recursive:
             return self.cat_file(path, **options)
-        return self._read_many("cat", path, recursive, on_error, **options)
+        with self._at_one_revision() as fixed:
+            view = fixed._snapshot
+            paths = fixed.expand_path(path, recursive) if isinstance(view, Snapshot) and view._downloads and not options else []
+            if len(paths) < 2:
+                return AbstractFileSystem.cat(fixed, path, recursive, on_error, **options)
+            contents = {}
+            for group in cast(Snapshot, view)._in_downloaded_groups(paths):
+                contents.update(AbstractFileSystem.cat(fixed, group, False, on_error))
+            return contents
 
     def cat_file(self, path: str, start: int | None = None, end: int | None = None, **options: Any) -> Any:
         """Returns a file's bytes from the offset start, up to but without end."""
@@ -439,6 +467,17 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
     def mv(self, path1: Any, path2: Any, recursive: bool = False, maxdepth: int | None = None, **_: object) -> None:
         """Renames a node in one commit, or several. Directories among those need recursive."""
         self._edit(lambda edits: edits.mv(path1, path2, recursive, maxdepth))
+
+
+def _absolute(database: Path) -> str:
+    return os.fsdecode(database) if is_url(database) else os.path.realpath(os.path.expanduser(file_name(database)))
+
+
+def _bucket_url(protocol: str, path: str) -> str:
+    """Returns the URL that follows "::", which fsspec has taken apart."""
+    if protocol not in _SCHEMES:
+        raise invalid(f"the database must be a local file, or in a bucket of S3, Google or Azure, not in {protocol}://")
+    return f"{_SCHEMES[protocol]}://{path.partition('://')[2] if is_url(path) else path}"
 
 
 def _omit_missing(error: OSError) -> None:

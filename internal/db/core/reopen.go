@@ -10,11 +10,8 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/container"
 )
 
-// A DB normally keeps using the file that it opened. It switches to the file that is now at its path in two cases.
-// In both, the new file has everything that the old file had:
-//
-//   - A worker process created a blank file on a new disk, and a restore from a bucket has replaced that file.
-//   - A reader's replica in the cache was deleted and cloned again.
+// A DB normally keeps using the file that it opened. It switches to the file that is now at its path in one case: a
+// worker process created a blank file on a new disk, and a restore from a bucket has replaced that file.
 //
 // New calls then use the successor, a DB for the new file. The old file stays open for the calls in progress.
 

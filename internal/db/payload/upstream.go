@@ -36,6 +36,9 @@ func (s *Store) SetUpstream(r Upstream) {
 	s.upstream.Store(&upstreamRef{r})
 }
 
+// InheritUpstream gives s the upstream of the store whose place it takes, which must stay open.
+func (s *Store) InheritUpstream(from *Store) { s.upstream.Store(from.upstream.Load()) }
+
 func notLocalError(c *catalog.Chunk) error {
 	return newError(ErrNotLocal, "the file has only a part of its content, and chunk %v is only in the bucket; open the file with the bucket", c.Digest)
 }

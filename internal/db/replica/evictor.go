@@ -39,6 +39,7 @@ var ErrNotThere = errors.New("content stays in the file, since the bucket no lon
 type evictor struct {
 	db      *DB
 	confirm Confirm
+	share   *atomic.Pointer[Share]
 
 	mu   sync.Mutex
 	used map[int64]struct{} // rows that were read lately
@@ -92,6 +93,9 @@ func (r *evictor) bound(ctx context.Context) (int64, error) {
 		return math.MaxInt64, err
 	}
 	most, _ := r.diskBound()
+	if share := r.share.Load(); share != nil {
+		most = min(most, share.Bound())
+	}
 	limit, err := strconv.ParseInt(keep, 10, 64)
 	if err != nil {
 		return most, nil // the setting is no size

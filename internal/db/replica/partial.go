@@ -64,9 +64,16 @@ func (d *DB) AllowStaleReads(warn func()) { d.parts.WarnStale.Store(&warn) }
 
 // MayHaveCommitsAfter is false if the file has no commit after a revision. It asks no bucket, so it suits a poll.
 func (d *DB) MayHaveCommitsAfter(ctx context.Context, revision int64) bool {
+	d.parts.Watched.Store(true)
 	at, err := d.Position(ctx)
 	return err != nil || at.Transaction > revision
 }
+
+// TakeWatched reports whether MayHaveCommitsAfter was called since the last call, and so somebody waits for commits.
+func (d *DB) TakeWatched() bool { return d.parts.Watched.Swap(false) }
+
+// ContentBytes returns how many bytes of the file its content takes.
+func (d *DB) ContentBytes() (int64, error) { return d.parts.Heap.Used() }
 
 // SetGuestsConsistent stores the same for the other processes of a live file.
 func (d *DB) SetGuestsConsistent(ctx context.Context, on bool) error {

@@ -32,6 +32,9 @@ func New(position string, object dust.Value) *Request {
 // Err returns the first thing that was wrong, as a [tree.RefusedError], or nil.
 func (r *Request) Err() error { return r.err }
 
+// Value returns the whole object, for a caller that reads its members in another way.
+func (r *Request) Value() dust.Value { return r.value }
+
 // Fail records an error, unless one is recorded already.
 func (r *Request) Fail(format string, args ...any) {
 	if r.err == nil {

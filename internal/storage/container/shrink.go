@@ -62,7 +62,7 @@ func (c *Container) Sizes() (size, stored int64, err error) {
 	if err != nil {
 		return 0, 0, err
 	}
-	return info.Size(), storedBytes(info), nil
+	return info.Size(), StoredBytes(info), nil
 }
 
 // TrimPages removes the extents after the end of SQLite's database, and returns the freed ranges. Only whole

@@ -4,4 +4,5 @@ package container
 
 import "io/fs"
 
-func storedBytes(info fs.FileInfo) int64 { return info.Size() }
+// StoredBytes returns the length of a file, since this system does not tell its holes.
+func StoredBytes(info fs.FileInfo) int64 { return info.Size() }

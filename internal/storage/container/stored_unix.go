@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-// storedBytes returns the disk space that a file occupies, which excludes its holes.
-func storedBytes(info fs.FileInfo) int64 {
+// StoredBytes returns the disk space that a file occupies, which excludes its holes.
+func StoredBytes(info fs.FileInfo) int64 {
 	if s, ok := info.Sys().(*syscall.Stat_t); ok {
 		return s.Blocks * 512
 	}

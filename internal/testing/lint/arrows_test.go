@@ -46,6 +46,7 @@ var rules = []rule{
 	{"internal/db/replica", []string{module + "/objectstore", "net/http"}, "rows know no store"},
 	{"bucketdb/internal/bucketformat", []string{module + "/objectstore", "net/http"}, "the bucket's bytes know no store"},
 	{"bucketdb", []string{module + "/gateway", module + "/slatedb", "github.com/aws/"}, "the database in a bucket knows stores by their interface"},
+	{"internal/bucketurl", []string{module + "/cmd", module + "/gateway", module + "/mirror", "github.com/spf13/"}, "the command and the C library both open URLs here"},
 	{"bucketdb/internal/batchlog", []string{module + "/bucketdb/internal/crypt", "net/http"}, "the log does not know whether its store encrypts"},
 	{"bucketdb/internal/crypt", []string{module + "/bucketdb/internal/batchlog", module + "/bucketdb/internal/bucketformat", module + "/internal/storage/catalog", module + "/internal/storage/container", "net/http"}, "objects are encrypted whatever they hold"},
 	{"bucketdb/internal/bucket", bucketParts("crypt", "lineage", "check", "collect", "lazy"), "the objects of a database know neither keys nor who uses them"},
@@ -126,7 +127,7 @@ func importsRoot(folder string) bool {
 		return false // they work on objects and rows, not on open databases
 	}
 	return strings.HasPrefix(folder, "cmd/") || folder == "internal/testing/access" || folder == "e2e/platforms/visitor" || folder == "e2e/workers/worker" || strings.HasPrefix(folder, "gateway") ||
-		strings.HasPrefix(folder, "bench") || strings.HasPrefix(folder, "examples/") || strings.HasPrefix(folder, "bucketdb") || folder == "client" || folder == "internal/nodes" || folder == "internal/documents" || applies("internal/history", folder) || strings.HasPrefix(folder, "history") || folder == ""
+		strings.HasPrefix(folder, "bench") || strings.HasPrefix(folder, "examples/") || strings.HasPrefix(folder, "bucketdb") || folder == "client" || folder == "internal/nodes" || folder == "internal/bucketurl" || folder == "internal/documents" || applies("internal/history", folder) || strings.HasPrefix(folder, "history") || folder == ""
 }
 
 type listed struct {

@@ -14,6 +14,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/internal/base/system"
+	"github.com/stardustdb/stardust/internal/bucketurl"
 	"github.com/stardustdb/stardust/objectstore"
 	filestore "github.com/stardustdb/stardust/objectstore/file"
 )
@@ -22,10 +23,10 @@ import (
 // with a database.
 func IsBucket(text string) bool {
 	if info, err := os.Stat(text); err == nil {
-		return info.IsDir() && Exists(filepath.Join(text, GenesisName))
+		return info.IsDir() && Exists(filepath.Join(text, bucketurl.GenesisName))
 	}
 	scheme, _, found := strings.Cut(text, ":")
-	return found && slices.Contains(Registry(filestore.Options{}).Schemes(), scheme)
+	return found && slices.Contains(bucketurl.Access{}.Registry(filestore.Options{}).Schemes(), scheme)
 }
 
 // UsesBucket reports whether the command works on the bucket that was given in place of a file.
@@ -33,54 +34,57 @@ func (o *Opener) UsesBucket(file string) bool {
 	return o.TakesBuckets && o.Upstream == "" && IsBucket(file)
 }
 
-// openBucket opens the database at a URL, which must exist, through its replica in the user's cache.
-func (o *Opener) openBucket(ctx context.Context, text string, options *stardust.Options) (*Database, error) {
+// openBucket opens the database at a URL, which must exist, through a replica in the user's cache. isBrief says that the
+// command reads one revision, and so has no use for polls.
+func (o *Opener) openBucket(ctx context.Context, text string, options *stardust.Options, isBrief bool) (*Database, error) {
 	at, err := FindRemote(text)
 	if err != nil {
 		return nil, err
 	}
-	store, end, err := o.openPrefix(ctx, at.Text, filestore.Options{MustExist: true}, CommandRetries)
-	if err != nil {
-		return nil, err
-	}
-	db := &Database{ends: []func() error{end}}
-	err = checkBucket(ctx, store) // before anybody is asked for a passphrase
-	if err == nil {
-		err = o.openReplica(ctx, db, at, store, o.unlockFunc(store), options)
-	}
-	switch {
-	case err == nil:
-		return db, nil
-	case status.HasCode(err, stardust.CodeInUse):
-		err = errors.New("another command on this machine is writing to it; --lock-timeout says how long to wait for that")
-	case isLocalDiskFull(err):
+	opened, err := bucketurl.Open(ctx, at.Text, &bucketurl.Options{
+		Access: o.access(CommandRetries), Database: *options, OnDemand: isBrief, StaleReads: o.StaleReads,
+		Unlock: func(ctx context.Context, store objectstore.Store) (objectstore.Store, error) {
+			return o.unlock(ctx, store, nil)
+		},
+		Problem: o.bucketProblem(), Warning: o.bucketWarning(at),
+	})
+	if isLocalDiskFull(err) {
 		err = fullCacheError(err)
 	}
-	return nil, AboutStore(text, errors.Join(err, db.Close()))
-}
-
-// openReplica connects a database to a bucket: through its File, or else through the cache. raw is the store
-// before from has unlocked it.
-func (o *Opener) openReplica(ctx context.Context, db *Database, at Remote, raw objectstore.Store, from bucketdb.StoreFunc, options *stardust.Options) error {
-	log := o.ServiceLogger()
-	r, err := bucketdb.OpenReplica(ctx, from, bucketdb.ReplicaOptions{
-		Cache: *at.Cache(raw), Path: db.File, Database: *options, OpenFile: o.openWithPrompt, Timeout: o.Outage.stallTimeout(), StaleReads: o.StaleReads,
-		Problem: func(err error) { log.Warn("bucket", "error", err) },
-		Warning: func(err error) { o.Warn("warning: %s", ui.Explain(at.WithChoices(err))) },
-	})
 	if err != nil {
-		return err
+		return nil, openingError(text, AdviseOnNoDatabase(err, ""))
 	}
-	db.DB, db.File, db.replica, db.bucket = r.DB, r.Path, r, raw
-	db.ends = append(db.ends, r.Close, func() error { return o.auditBucket(ctx, r) })
-	return nil
+	db := new(Database)
+	o.adopt(ctx, db, opened.Replica, opened.Store, opened.Close)
+	return db, nil
 }
 
-// checkBucket returns an error if a store has no database. No command but create makes one: the URL
-// is more likely mistyped.
-func checkBucket(ctx context.Context, store objectstore.Store) error {
-	err := blameEndpoint(ctx, store, CheckDatabase(ctx, store))
-	return AdviseOnNoDatabase(err, "")
+// openReplica connects the File of a database to --upstream. raw is the store before from has unlocked it.
+func (o *Opener) openReplica(ctx context.Context, db *Database, raw objectstore.Store, from bucketdb.StoreFunc, options *stardust.Options) error {
+	at := Remote{Text: o.Upstream}
+	r, err := bucketdb.OpenReplica(ctx, from, bucketdb.ReplicaOptions{
+		Cache: *at.Cache(raw), Path: db.File, Database: *options, OpenFile: o.openWithPrompt, Timeout: o.access(0).StallTimeout(), StaleReads: o.StaleReads,
+		Problem: o.bucketProblem(), Warning: o.bucketWarning(at),
+	})
+	if err == nil {
+		o.adopt(ctx, db, r, raw, r.Close)
+	}
+	return err
+}
+
+// adopt makes a replica the database's own. Closing the database audits the bucket, and then calls end.
+func (o *Opener) adopt(ctx context.Context, db *Database, r *bucketdb.Replica, raw objectstore.Store, end func() error) {
+	db.DB, db.File, db.replica, db.bucket = r.DB, r.Path, r, raw
+	db.ends = append(db.ends, end, func() error { return o.auditBucket(ctx, r) })
+}
+
+func (o *Opener) bucketProblem() func(error) {
+	log := o.ServiceLogger()
+	return func(err error) { log.Warn("bucket", "error", err) }
+}
+
+func (o *Opener) bucketWarning(at Remote) func(error) {
+	return func(err error) { o.Warn("warning: %s", ui.Explain(at.WithChoices(err))) }
 }
 
 // AdviseOnNoDatabase says what to do about bucketdb.ErrNoDatabase, and returns other errors as they are. file is the
@@ -112,7 +116,7 @@ func (o *Opener) CreateBucket(ctx context.Context, text string) error {
 	plain := o.Keys.Plain
 	return at.InStore(ctx, o, true, func(store objectstore.Store) error {
 		cache := at.Cache(store)
-		switch err := CheckDatabase(ctx, store); {
+		switch err := bucketurl.CheckDatabase(ctx, store); {
 		case err == nil && plain && opensWithoutKey(ctx, store) && cache.Observe(store) != nil:
 			return errors.Join(cache.AllowPlain(), cache.AcceptPlain(ctx, store))
 		case err == nil:
@@ -120,7 +124,15 @@ func (o *Opener) CreateBucket(ctx context.Context, text string) error {
 		case !errors.Is(err, bucketdb.ErrNoDatabase):
 			return err
 		}
-		err := o.pushEmptyDatabase(ctx, at, store, options, plain)
+		guard := func(ctx context.Context, empty *stardust.DB) (objectstore.Store, error) {
+			guarded, err := o.GuardPush(ctx, at, store, empty, plain)
+			if errors.Is(err, bucketdb.ErrWasEncrypted) { // an empty database gives nothing away
+				o.Warn("warning: this machine knew the URL as encrypted, and writes nothing to a plain database there until you repeat this command with --plain")
+				err = nil
+			}
+			return guarded, err
+		}
+		err := bucketurl.PushEmpty(ctx, options, guard, o.Problem)
 		if err == nil && plain {
 			_ = cache.AcceptPlain(ctx, store) // without a cache, nothing remembers the URL as encrypted
 		}
@@ -128,39 +140,11 @@ func (o *Opener) CreateBucket(ctx context.Context, text string) error {
 	})
 }
 
-// pushEmptyDatabase creates a database in a store, by pushing an empty temporary file there.
-func (o *Opener) pushEmptyDatabase(ctx context.Context, at Remote, store objectstore.Store, options *stardust.Options, plain bool) error {
-	dir, err := system.MkdirTemp("stardust-")
-	if err != nil {
-		return err
-	}
-	defer os.RemoveAll(dir)
-	db, err := stardust.Open(filepath.Join(dir, "empty"), options)
-	if err != nil {
-		return err
-	}
-	store, err = o.GuardPush(ctx, at, store, db, plain)
-	if errors.Is(err, bucketdb.ErrWasEncrypted) { // an empty database gives nothing away
-		o.Warn("warning: this machine knew the URL as encrypted, and writes nothing to a plain database there until you repeat this command with --plain")
-		err = nil
-	}
-	if err == nil {
-		_, err = bucketdb.Push(ctx, db, store, &bucketdb.PushOptions{Now: o.Now, Problem: o.Problem})
-	}
-	return errors.Join(err, db.Close())
-}
-
-// ReplicasDir returns the directory with the replicas of all URLs.
-func ReplicasDir() (string, error) {
-	caches, err := os.UserCacheDir()
-	return filepath.Join(caches, "stardust", "replicas"), err
-}
-
 var errCacheGone = errors.New("the cache was deleted while this command used it; what it had committed is in the bucket, so run it again for the rest")
 
 // fullCacheError says what to do about a cache without room.
 func fullCacheError(err error) error {
-	dir, _ := ReplicasDir() // without a cache directory, the error names the temporary one
+	dir := bucketurl.ReplicasDir() // without a cache directory, the error names the temporary one
 	return fmt.Errorf("the cache in %s is full; make room there, or name another with XDG_CACHE_HOME: %s", ui.Quote(dir), ui.Explain(err))
 }
 
@@ -172,12 +156,7 @@ func isLocalDiskFull(err error) bool {
 
 // Cache returns what this machine remembers of a bucket, whose store is given. Without a directory for caches, that is nothing.
 func (p Remote) Cache(store objectstore.Store) *bucketdb.Cache {
-	dir, errDir := ReplicasDir()
-	url, errURL := p.Absolute()
-	if errDir != nil || errURL != nil {
-		dir = ""
-	}
-	return &bucketdb.Cache{Dir: dir, URL: url, Endpoint: bucketdb.EndpointOf(store)}
+	return bucketurl.CacheOf(p.Text, store)
 }
 
 // WithChoices adds to an error of lost commits what the owner can do. It returns any other as it is.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/base/system"
+	"github.com/stardustdb/stardust/internal/bucketurl"
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
 
@@ -43,7 +44,7 @@ func (o *Opener) CheckDirectory(file, command string) error {
 // CheckBucketDisk is CheckDirectory for a bucket, whose directory a push makes anew. So only the file system must be the same.
 func (o *Opener) CheckBucketDisk(url string) error {
 	dir := LocalDir(url)
-	if dir == "" || Exists(filepath.Join(dir, GenesisName)) {
+	if dir == "" || Exists(filepath.Join(dir, bucketurl.GenesisName)) {
 		return nil
 	}
 	return o.compareWithRecord(dir, fileSystemOf(dir), ui.Command("create", url))

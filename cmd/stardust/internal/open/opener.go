@@ -6,6 +6,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/bucketurl"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -32,7 +33,7 @@ type Opener struct {
 	// Bandwidth limits each store that is opened.
 	Bandwidth objectstore.Bandwidth
 	// Outage is nil unless the command waits for a bucket that does not answer.
-	Outage *Outage
+	Outage *bucketurl.Outage
 	// TakesBuckets lets Read and Write take a bucket's URL in place of a file.
 	TakesBuckets bool
 

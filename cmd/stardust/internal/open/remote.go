@@ -12,6 +12,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/base/fileurl"
 	"github.com/stardustdb/stardust/internal/base/system"
+	"github.com/stardustdb/stardust/internal/bucketurl"
 	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/file"
@@ -51,20 +52,11 @@ func FindRemote(text string) (Remote, error) {
 
 // Absolute returns the place in a form that works from every directory.
 func (p Remote) Absolute() (string, error) {
-	if p.File != "" || fileurl.IsPath(p.Text) {
+	if p.File != "" {
 		return filepath.Abs(p.Text)
 	}
-	u, err := url.Parse(p.Text)
-	if err != nil || u.Scheme != "file" || u.Opaque == "" {
-		return p.Text, nil
-	}
-	name, err := url.PathUnescape(u.Opaque)
-	if err != nil {
-		return "", ui.Usagef("%s is not a URL: %w", p.Text, err)
-	}
-	absolute, err := filepath.Abs(filepath.FromSlash(name))
-	last := fileurl.Of(absolute, u.RawQuery)
-	return last.String(), err
+	absolute, err := bucketurl.Absolute(p.Text)
+	return absolute, asUsage(err)
 }
 
 // LocalDir returns the directory of a store on this machine, and nothing for any other place.

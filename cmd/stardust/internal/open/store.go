@@ -3,9 +3,9 @@ package open
 import (
 	"context"
 	"errors"
-	"io"
+	"fmt"
+	"iter"
 	"net"
-	"net/url"
 	"os"
 	"slices"
 	"strings"
@@ -14,16 +14,10 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/base/fileurl"
 	"github.com/stardustdb/stardust/internal/base/redact"
-	"github.com/stardustdb/stardust/internal/store/prefix"
-	"github.com/stardustdb/stardust/internal/store/throttle"
+	"github.com/stardustdb/stardust/internal/bucketurl"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
-	"github.com/stardustdb/stardust/objectstore/azure"
 	"github.com/stardustdb/stardust/objectstore/file"
-	"github.com/stardustdb/stardust/objectstore/gcs"
-	"github.com/stardustdb/stardust/objectstore/memory"
-	"github.com/stardustdb/stardust/objectstore/registry"
-	"github.com/stardustdb/stardust/objectstore/s3"
 )
 
 // WithStore opens the store of a URL as it is and calls fn with it. It must exist.
@@ -52,17 +46,43 @@ func (o *Opener) openStore(ctx context.Context, text, storeURL string, exists bo
 	return err
 }
 
+// access returns how the flags say that stores are reached. Failed calls are repeated up to retries times.
+func (o *Opener) access(retries objectstore.Retries) bucketurl.Access {
+	return bucketurl.Access{Bandwidth: o.Bandwidth, Outage: o.Outage, Retries: retries, KnownDir: o.KnownDir, StoredURL: o.storedURL}
+}
+
 // openURL opens the store at storeURL, which the caller must close. Failed calls are repeated up to retries times.
 // The URL counts as named by the user, so one from a file must have passed [Opener.CheckStoredURL].
 func (o *Opener) openURL(ctx context.Context, text, storeURL string, files file.Options, retries objectstore.Retries) (objectstore.Store, func() error, error) {
-	store, closer, err := driverRegistry(files, o.Bandwidth, o.Outage.silenceTimeout()).Open(ctx, storeURL, &registry.Options{
-		Retry: o.Outage.retryOptions(text, retries),
-	})
-	if err != nil {
-		return nil, nil, openingError(text, err)
+	store, end, err := o.access(retries).OpenStore(ctx, text, storeURL, files)
+	return store, end, openingError(text, err)
+}
+
+// CheckStoredURL refuses a URL that a database file has stored, unless this user has named its endpoint before.
+func (o *Opener) CheckStoredURL(stored string) error {
+	if o.access(0).IsNamed(stored) {
+		return nil
 	}
-	o.rememberEndpoint(storeURL)
-	return store, closer.Close, nil
+	return unnamedEndpointError(stored)
+}
+
+func unnamedEndpointError(stored string) error {
+	return fmt.Errorf("the file's bucket is at an endpoint that you have never named, and that would get your credentials; "+
+		"if you trust it, give its URL, for example with --upstream, or run once: %s", ui.Command("store", "ls", Redacted(stored)))
+}
+
+// NoteStoredURL says that the command will open a file's URL without [Opener.CheckStoredURL], so that its
+// endpoint does not come to count as named.
+func (o *Opener) NoteStoredURL(stored string) { o.storedURL = stored }
+
+// DefaultOutageTimeout is how long a job waits for a bucket.
+const DefaultOutageTimeout = 10 * time.Minute
+
+// NewOutage lets a job that ends with ctx wait for its bucket, and tell a terminal so.
+func NewOutage(ctx context.Context, t *ui.Terminal, timeout time.Duration) *bucketurl.Outage {
+	return bucketurl.NewJobOutage(ctx, timeout, func(url string, left time.Duration, err error) {
+		t.Notice("waiting up to %v for the bucket (--outage-timeout): %v", left, AboutStore(url, err))
+	})
 }
 
 // WithPrefix opens everything under a URL as a store. A local directory that is missing
@@ -77,7 +97,7 @@ func (o *Opener) WithPrefixOptions(ctx context.Context, rawURL string, files fil
 	if err != nil {
 		return err
 	}
-	err = blameEndpoint(ctx, store, fn(store))
+	err = bucketurl.BlameEndpoint(ctx, store, fn(store))
 	if closed := end(); err == nil {
 		err = closed
 	}
@@ -87,39 +107,22 @@ func (o *Opener) WithPrefixOptions(ctx context.Context, rawURL string, files fil
 // openPrefix opens everything under a URL as a store, which the caller must close. Failed calls are repeated up to
 // retries times.
 func (o *Opener) openPrefix(ctx context.Context, rawURL string, files file.Options, retries objectstore.Retries) (objectstore.Store, func() error, error) {
-	l, err := Locate(rawURL, false)
-	if err != nil {
-		return nil, nil, err
-	}
-	store, end, err := o.openURL(ctx, rawURL, l.store, files, retries)
-	if err != nil {
-		return nil, nil, err
-	}
-	below, err := l.prefix()
-	if err == nil && below != "" {
-		if files.MustExist {
-			err = l.checkDirectory()
-		}
-		store = prefix.New(store, below)
-	}
-	if err != nil {
-		return nil, nil, errors.Join(err, end())
-	}
-	return store, end, nil
+	store, end, err := o.access(retries).OpenPrefix(ctx, rawURL, files)
+	return store, end, openingError(rawURL, err)
 }
 
 // WithObject opens the store that holds the object of a URL and calls fn with it
 // and the object's path in it. name completes a URL that is a directory's.
 func (o *Opener) WithObject(ctx context.Context, rawURL, name string, write bool, fn func(objectstore.Store, objectstore.Path) error) error {
-	l, err := Locate(rawURL, true)
+	l, err := bucketurl.Locate(rawURL, true)
 	if err != nil {
-		return err
+		return asUsage(err)
 	}
-	path, err := l.objectPath(name)
+	path, err := l.ObjectPath(name)
 	if err != nil {
-		return err
+		return asUsage(err)
 	}
-	return o.openStore(ctx, rawURL, l.store, !write, func(store objectstore.Store) error {
+	return o.openStore(ctx, rawURL, l.Store(), !write, func(store objectstore.Store) error {
 		return AboutStore(rawURL, fn(store, path))
 	})
 }
@@ -128,30 +131,19 @@ func (o *Opener) WithObject(ctx context.Context, rawURL, name string, write bool
 // reason; somebody is waiting for the outcome.
 const CommandRetries = 8
 
-// Registry returns the stores that commands take URLs of.
-func Registry(files file.Options) *registry.Registry {
-	return driverRegistry(files, objectstore.Bandwidth{}, 0)
-}
-
-func driverRegistry(files file.Options, bandwidth objectstore.Bandwidth, silence time.Duration) *registry.Registry {
-	r := &registry.Registry{}
-	r.Register("s3", s3.Opener(&s3.Options{Silence: silence, Bandwidth: bandwidth}))
-	r.Register("gs", gcs.Opener(&gcs.Options{Silence: silence, Bandwidth: bandwidth}))
-	r.Register("az", azure.Opener(&azure.Options{Silence: silence, Bandwidth: bandwidth}))
-	r.Register("file", throttled(file.Opener(&files), bandwidth))
-	r.Register("memory", memory.Opener(nil))
-	return r
-}
-
-// throttled limits the bandwidth of a store driver that has no option for that: a directory may be
-// on another machine.
-func throttled(open registry.Opener, bandwidth objectstore.Bandwidth) registry.Opener {
-	return func(ctx context.Context, u *url.URL, params *registry.Params) (objectstore.Store, io.Closer, string, error) {
-		store, closer, prefix, err := open(ctx, u, params)
-		if err == nil && bandwidth != (objectstore.Bandwidth{}) {
-			store = throttle.New(store, &throttle.Options{Bandwidth: bandwidth})
+// Listed yields what is in a store, except the folders of other stores that
+// were made within a local one.
+func Listed(ctx context.Context, store objectstore.Store) iter.Seq2[objectstore.ObjectMeta, error] {
+	local := strings.HasPrefix(store.String(), "file:")
+	return func(yield func(objectstore.ObjectMeta, error) bool) {
+		for meta, err := range store.List(ctx, nil) {
+			if err == nil && local && strings.Contains("/"+meta.Path.String(), "/"+file.Folder+"/") {
+				continue
+			}
+			if !yield(meta, err) {
+				return
+			}
 		}
-		return store, closer, prefix, err
 	}
 }
 
@@ -187,11 +179,19 @@ func AboutStore(subject string, err error) error {
 
 // openingError adds the URL to the error of a store that does not open. A URL that makes no sense is a usage error.
 func openingError(rawURL string, err error) error {
-	named := AboutStore(rawURL, err)
-	if errors.Is(err, objectstore.ErrInvalidOption) || errors.Is(err, objectstore.ErrInvalidPath) {
+	named := AboutStore(rawURL, asUsage(err))
+	if bucketurl.IsMistake(err) && !ui.IsUsage(named) {
 		return ui.Usage(named)
 	}
 	return named
+}
+
+// asUsage makes a usage error of one about the syntax of a URL, and returns any other as it is.
+func asUsage(err error) error {
+	if _, isSyntax := errors.AsType[*bucketurl.SyntaxError](err); isSyntax {
+		return ui.Usage(err)
+	}
+	return err
 }
 
 // innermostCall returns the call of a store that failed first, and why it did. The call

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/internal/base/clock"
+	"github.com/stardustdb/stardust/internal/bucketurl"
 	"github.com/stardustdb/stardust/objectstore"
 	filestore "github.com/stardustdb/stardust/objectstore/file"
 )
@@ -37,7 +38,7 @@ func (db *Database) WatchBucket(ctx context.Context) (behind func() bool) {
 		}
 		ctx, cancel := context.WithTimeout(ctx, probeEvery)
 		defer cancel()
-		if CheckDatabase(ctx, db.bucket) != nil {
+		if bucketurl.CheckDatabase(ctx, db.bucket) != nil {
 			return
 		}
 		restart := db.restartTracking.Load()

@@ -1,20 +1,35 @@
-package open
+package bucketurl
 
 import (
-	"context"
 	"errors"
+	"fmt"
 	"io/fs"
-	"iter"
 	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
 
-	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/base/fileurl"
 	"github.com/stardustdb/stardust/internal/base/redact"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/file"
+)
+
+// SyntaxError says that a URL makes no sense. Its text needs no further subject, and has no credentials.
+type SyntaxError struct{ err error }
+
+func syntaxErrorf(format string, args ...any) error { return &SyntaxError{fmt.Errorf(format, args...)} }
+
+// Error implements error.
+func (e *SyntaxError) Error() string { return e.err.Error() }
+
+// Unwrap returns the formatted error.
+func (e *SyntaxError) Unwrap() error { return e.err }
+
+// The errors of a local directory that should hold a store.
+var (
+	ErrNoDirectory  = errors.New("there is no such directory")
+	ErrNotDirectory = errors.New("is a file, not a directory")
 )
 
 // Location is a URL divided into a store's URL and a path in it: of an object,
@@ -27,22 +42,23 @@ type Location struct {
 
 // Locate divides a URL. The store of s3://bucket/path is the bucket. That of a
 // file is the nearest directory at or above it that is a store already, so that
-// one store doesn't grow within another; see enclosingStore.
+// one store doesn't grow within another; see enclosingStore. object says that the URL
+// names an object instead of a prefix. It returns a [SyntaxError].
 func Locate(rawURL string, object bool) (Location, error) {
 	if fileurl.IsPath(rawURL) {
 		return locateFile(rawURL, rawURL, "", object)
 	}
 	u, err := redact.ParseURL(fileurl.Slashed(rawURL))
 	if err != nil {
-		return Location{}, ui.Usagef("not a URL: %w", err)
+		return Location{}, syntaxErrorf("not a URL: %w", err)
 	}
 	if u.ForceQuery || strings.HasSuffix(rawURL, "#") { // dropping the ? or # would name another object
-		return Location{}, ui.Usagef("%s: in a URL, a name's ? is written %%3F and its # %%23", Redacted(rawURL))
+		return Location{}, syntaxErrorf("%s: in a URL, a name's ? is written %%3F and its # %%23", redact.Text(rawURL))
 	}
 	file := fileurl.Path(u)
 	if u.Opaque != "" {
 		if file, err = url.PathUnescape(u.Opaque); err != nil {
-			return Location{}, ui.Usagef("%s is not a URL: %w", rawURL, err)
+			return Location{}, syntaxErrorf("%s is not a URL: %w", rawURL, err)
 		}
 	}
 	local := fileurl.IsLocal(u)
@@ -100,32 +116,16 @@ func enclosingStore(dir string) string {
 	}
 }
 
-// Listed yields what is in a store, except the folders of other stores that
-// were made within a local one.
-func Listed(ctx context.Context, store objectstore.Store) iter.Seq2[objectstore.ObjectMeta, error] {
-	local := strings.HasPrefix(store.String(), "file:")
-	return func(yield func(objectstore.ObjectMeta, error) bool) {
-		for meta, err := range store.List(ctx, nil) {
-			if err == nil && local && strings.Contains("/"+meta.Path.String(), "/"+file.Folder+"/") {
-				continue
-			}
-			if !yield(meta, err) {
-				return
-			}
-		}
-	}
-}
-
-// objectPath returns the path of an object. A name completes a location that is a
+// ObjectPath returns the path of an object. A name completes a location that is a
 // directory: it is empty or ends in a slash.
-func (l Location) objectPath(name string) (objectstore.Path, error) {
+func (l Location) ObjectPath(name string) (objectstore.Path, error) {
 	full := l.path
 	if name != "" && (full == "" || strings.HasSuffix(full, "/")) {
 		full += name
 	}
 	path, err := objectstore.KeyPath(full)
 	if err != nil {
-		return "", ui.Usagef("%s names no object: %w", Redacted(l.text), err)
+		return "", syntaxErrorf("%s names no object: %w", redact.Text(l.text), err)
 	}
 	return path, nil
 }
@@ -137,12 +137,11 @@ func (l Location) prefix() (objectstore.Path, error) {
 	if trimmed == "" {
 		return "", nil
 	}
-	path, err := objectstore.ParsePath(trimmed)
-	if err != nil {
-		return "", ui.Usage(AboutStore(l.text, err))
-	}
-	return path, nil
+	return objectstore.ParsePath(trimmed)
 }
+
+// Store returns the URL of the location's store.
+func (l Location) Store() string { return l.store }
 
 // Directory returns the location as a local path, or "" if it is elsewhere.
 func (l Location) Directory() string {
@@ -164,7 +163,25 @@ func (l Location) checkDirectory() error {
 		err = ErrNotDirectory
 	}
 	if errors.Is(err, fs.ErrNotExist) {
-		err = errors.New("there is no such directory")
+		err = ErrNoDirectory
 	}
-	return AboutStore(l.text, err)
+	return err
+}
+
+// Absolute returns the URL or the path of a store in a form that works from every directory.
+func Absolute(text string) (string, error) {
+	if fileurl.IsPath(text) {
+		return filepath.Abs(text)
+	}
+	u, err := url.Parse(text)
+	if err != nil || u.Scheme != "file" || u.Opaque == "" {
+		return text, nil
+	}
+	name, err := url.PathUnescape(u.Opaque)
+	if err != nil {
+		return "", syntaxErrorf("%s is not a URL: %w", text, err)
+	}
+	absolute, err := filepath.Abs(filepath.FromSlash(name))
+	last := fileurl.Of(absolute, u.RawQuery)
+	return last.String(), err
 }

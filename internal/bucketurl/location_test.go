@@ -1,19 +1,12 @@
-package open
+package bucketurl
 
 import (
-	"errors"
-	"fmt"
-	"io"
-	"io/fs"
 	"os"
 	"strings"
 	"testing"
 
-	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
-	"github.com/stardustdb/stardust/mirror"
-	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/file"
 )
 
@@ -57,7 +50,7 @@ func TestLocationsOfObjects(t *testing.T) {
 			t.Errorf("%s: %v", c.url, err)
 			continue
 		}
-		path, err := l.objectPath(c.name)
+		path, err := l.ObjectPath(c.name)
 		if strings.TrimSuffix(l.store, "//") != c.store || path.String() != c.path || err != nil {
 			t.Errorf("%s lies in %q at %q (%v), want %q at %q", c.url, l.store, path, err, c.store, c.path)
 		}
@@ -68,42 +61,10 @@ func TestLocationsThatAreNone(t *testing.T) {
 	for _, raw := range []string{"%zz", "s3://bucket", "s3://bucket/", "file:%zz", "s3://b/%00"} {
 		l, err := Locate(raw, true)
 		if err == nil {
-			_, err = l.objectPath("")
+			_, err = l.ObjectPath("")
 		}
-		if !ui.IsUsage(err) {
+		if !IsMistake(err) {
 			t.Errorf("%s: %v", raw, err)
-		}
-	}
-}
-
-func TestStoreErrorsNameTheThingOnce(t *testing.T) {
-	call := func(op, path string, err error) error {
-		return &objectstore.Error{Op: op, Store: "file:///x", Path: path, Err: err}
-	}
-	missing := fmt.Errorf("%w: %w", objectstore.ErrNotFound, fs.ErrNotExist)
-	for _, c := range []struct {
-		subject string
-		err     error
-		want    string
-	}{
-		{"./x", call("open", "", call("open", "", missing)), "./x: there is no such directory"},
-		{"./x/a", call("get", "a", call("get", "a", objectstore.ErrNotFound)), "./x/a: object not found"},
-		{"s3://b/a?region=x", call("get", "a", objectstore.ErrNotFound), "s3://b/a?region=x: object not found"},
-		{"./x", call("get", "a", objectstore.ErrNotFound), "./x: a: object not found"},
-		{"db/x?y", call("get", "db/x?y", objectstore.ErrNotFound), "db/x?y: object not found"},
-		{"./x", call("open", "", fmt.Errorf("%w: no bucket", objectstore.ErrInvalidOption)), "./x: no bucket"},
-		{"m", call("build", "", &mirror.InvalidConfig{Message: "choose another directory"}), "m: choose another directory"},
-		{"a", call("verify", "a", &mirror.Local{Path: "a", Op: "verify", Source: io.ErrUnexpectedEOF}), "a: unexpected EOF"},
-		{"m", &mirror.Local{Op: "make the directory", Source: &fs.PathError{Op: "mkdir", Path: "/m", Err: fs.ErrPermission}}, "m: make the directory: /m: permission denied"},
-		{"s3://k:secret@b", io.EOF, "s3://k:xxxxx@b: EOF"},
-		{"./x", AboutStore("./y", io.EOF), "./y: EOF"},
-	} {
-		got := AboutStore(c.subject, c.err)
-		if got.Error() != c.want {
-			t.Errorf("%q, want %q", got, c.want)
-		}
-		if !errors.Is(got, errors.Unwrap(got)) || AboutStore("./z", nil) != nil {
-			t.Error("the cause is lost")
 		}
 	}
 }
@@ -122,7 +83,7 @@ func FuzzLocate(f *testing.F) {
 		if strings.HasPrefix(l.store, "file:") && (l.path == ".." || strings.HasPrefix(l.path, "../") || strings.HasPrefix(l.path, "/")) {
 			t.Errorf("%q lies at %q of %q", raw, l.path, l.store)
 		}
-		if path, err := l.objectPath("name"); err == nil && path == "" {
+		if path, err := l.ObjectPath("name"); err == nil && path == "" {
 			t.Errorf("%q is an object without a name", raw)
 		}
 	})

@@ -1,19 +1,16 @@
-package open
+package bucketurl
 
 import (
 	"context"
 	"sync"
 	"time"
 
-	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/base/silence"
 	"github.com/stardustdb/stardust/internal/store/retry"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
 const (
-	// DefaultOutageTimeout is how long a job waits for a bucket.
-	DefaultOutageTimeout = 10 * time.Minute
 	// A job says that it waits after firstNotice, and again after each noticeEvery.
 	firstNotice, noticeEvery = time.Second, time.Minute
 	// longestWait is the longest time between two attempts, and so until Ctrl-C is noticed.
@@ -22,20 +19,30 @@ const (
 	shortestSilence, longestSilence = 5 * time.Second, time.Minute
 )
 
-// Outage lets the calls of one job wait for a bucket that does not answer. It is safe for concurrent use.
+// Outage lets calls wait for a bucket that does not answer. It is safe for concurrent use.
 type Outage struct {
 	timeout time.Duration
+	isJob   bool
 	stopped <-chan struct{}
-	notice  func(format string, args ...any)
+	notice  NoticeFunc
 
 	mu           sync.Mutex
 	told, gaveUp time.Time
 	hung         error // the error that the job gave up with, if the server was silent
 }
 
-// NewOutage returns the Outage of a job that ends with ctx.
-func NewOutage(ctx context.Context, t *ui.Terminal, timeout time.Duration) *Outage {
-	return &Outage{timeout: timeout, stopped: ctx.Done(), notice: t.Notice}
+// NoticeFunc is told now and then that a call to a URL waits, for how much longer, and why.
+type NoticeFunc func(url string, left time.Duration, err error)
+
+// NewOutage returns the Outage of a program that lives on after a failure. Each of its calls waits for the whole timeout.
+func NewOutage(timeout time.Duration, notice NoticeFunc) *Outage {
+	return &Outage{timeout: timeout, notice: notice}
+}
+
+// NewJobOutage returns the Outage of a job that ends with ctx. Once one call has given up, those after it do so at once, or
+// each file of an export would wait anew.
+func NewJobOutage(ctx context.Context, timeout time.Duration, notice NoticeFunc) *Outage {
+	return &Outage{timeout: timeout, isJob: true, stopped: ctx.Done(), notice: notice}
 }
 
 // retryOptions returns the options for retrying the calls to a URL. A command that does not wait
@@ -51,8 +58,7 @@ func (w *Outage) retryOptions(url string, retries objectstore.Retries) *retry.Op
 	}
 }
 
-// onFailure implements retry.Options.Failing. Once one call has given up, those after it do so at
-// once, or each file of an export would wait anew.
+// onFailure implements retry.Options.Failing.
 func (w *Outage) onFailure(url string, since time.Duration, err error) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -61,17 +67,21 @@ func (w *Outage) onFailure(url string, since time.Duration, err error) error {
 		return objectstore.NonRetryable(err)
 	default:
 	}
-	if since >= w.timeout || time.Since(w.gaveUp) < w.timeout {
-		w.gaveUp = time.Now()
+	if since >= w.timeout && !w.isJob {
+		return objectstore.NonRetryable(err)
+	}
+	now := time.Now() //nolint:forbidigo // measures elapsed time, so it needs the real clock
+	if since >= w.timeout || now.Sub(w.gaveUp) < w.timeout {
+		w.gaveUp = now
 		w.hung = nil
 		if silence.Before(err) > 0 {
 			w.hung = objectstore.NonRetryable(err)
 		}
 		return objectstore.NonRetryable(err)
 	}
-	if since >= firstNotice && time.Since(w.told) >= noticeEvery {
-		w.told = time.Now()
-		w.notice("waiting up to %v for the bucket (--outage-timeout): %v", (w.timeout - since).Round(time.Second), AboutStore(url, err))
+	if since >= firstNotice && now.Sub(w.told) >= noticeEvery {
+		w.told = now
+		w.notice(url, (w.timeout - since).Round(time.Second), err)
 	}
 	return nil
 }
@@ -95,12 +105,4 @@ func (w *Outage) silenceTimeout() time.Duration {
 	}
 	attempts := int64((w.timeout-1)/longestSilence) + 1
 	return max(w.timeout/time.Duration(attempts), shortestSilence)
-}
-
-// stallTimeout returns how long a read or a commit may go without progress; zero means the usual time. w may be nil.
-func (w *Outage) stallTimeout() time.Duration {
-	if w == nil {
-		return 0
-	}
-	return w.timeout + time.Minute
 }

@@ -1,4 +1,4 @@
-package open
+package bucketurl
 
 import (
 	"crypto/sha256"
@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/base/fileurl"
 )
 
@@ -15,35 +14,30 @@ import (
 // whoever reads the file. So the user's cache has an empty record for each endpoint that the user has named, and
 // a URL from a file needs such a record.
 
-// CheckStoredURL refuses a URL that a database file has stored, unless this user has named its endpoint before.
-func (o *Opener) CheckStoredURL(stored string) error {
-	record, isCustom := o.endpointRecord(stored)
-	if !isCustom {
-		return nil
-	}
-	if _, err := os.Stat(record); err == nil {
-		return nil
-	}
-	return fmt.Errorf("the file's bucket is at an endpoint that you have never named, and that would get your credentials; "+
-		"if you trust it, give its URL, for example with --upstream, or run once: %s", ui.Command("store", "ls", Redacted(stored)))
+// IsNamed reports whether a URL that a database file has stored may be opened: its endpoint is the usual one, or this user
+// has named it before.
+func (a Access) IsNamed(stored string) bool {
+	record, isCustom := a.endpointRecord(stored)
+	return !isCustom || exists(record)
 }
 
-// NoteStoredURL says that the command will open a file's URL without [Opener.CheckStoredURL], so that its
-// endpoint does not come to count as named.
-func (o *Opener) NoteStoredURL(stored string) { o.storedURL = stored }
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}
 
 // rememberEndpoint records the endpoint of a URL that is being opened, if the user has named that.
-func (o *Opener) rememberEndpoint(text string) {
-	record, _ := o.endpointRecord(text)
-	unnamed, _ := o.endpointRecord(o.storedURL)
-	if record != "" && record != unnamed && !Exists(record) && os.MkdirAll(o.KnownDir, 0o700) == nil {
-		_ = os.WriteFile(record, nil, 0o600) // a cache that cannot be written must not fail the command
+func (a Access) rememberEndpoint(text string) {
+	record, _ := a.endpointRecord(text)
+	unnamed, _ := a.endpointRecord(a.StoredURL)
+	if record != "" && record != unnamed && !exists(record) && os.MkdirAll(a.KnownDir, 0o700) == nil {
+		_ = os.WriteFile(record, nil, 0o600) // a cache that cannot be written must not fail the open
 	}
 }
 
 // endpointRecord reports whether a URL says by itself where requests go, unlike one that leaves that to the cloud's
 // SDK and the user's settings. If so, and if there is a cache, it returns the path of the endpoint's record.
-func (o *Opener) endpointRecord(text string) (record string, isCustom bool) {
+func (a Access) endpointRecord(text string) (record string, isCustom bool) {
 	u, err := url.Parse(fileurl.Slashed(text))
 	if err != nil || fileurl.IsPath(text) || u.Scheme == "file" {
 		return "", false // it reaches no server
@@ -58,12 +52,12 @@ func (o *Opener) endpointRecord(text string) (record string, isCustom bool) {
 	for name := range parameters {
 		isCustom = isCustom || name != "anonymous" && name != "profile" && name != "entra"
 	}
-	if !isCustom || o.KnownDir == "" {
+	if !isCustom || a.KnownDir == "" {
 		return "", isCustom
 	}
 	endpoint := parameters.Encode()
 	if malformed != nil {
 		endpoint = u.RawQuery
 	}
-	return filepath.Join(o.KnownDir, fmt.Sprintf("endpoint-%.16x", sha256.Sum256([]byte(u.Scheme+"?"+endpoint)))), true
+	return filepath.Join(a.KnownDir, fmt.Sprintf("endpoint-%.16x", sha256.Sum256([]byte(u.Scheme+"?"+endpoint)))), true
 }
