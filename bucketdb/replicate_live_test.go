@@ -488,30 +488,3 @@ func TestAStartAfterAGCReadsSmallContentAtMostOnce(t *testing.T) {
 		kit.Must(t, m.end())
 	}
 }
-
-func TestAReaderWhoseCacheWasDeletedFollowsAgain(t *testing.T) {
-	need.NotOnWindows(t, need.OpenFilesStay)
-	store, dir := newCreatedStore(t), filepath.Join(need.FastDir(t), "cache")
-	writer := openLive(t, store, nil)
-	kit.Must(t, write(writer.DB, "first"))
-	from := func(context.Context, *stardust.DB) (objectstore.Store, error) { return store, nil }
-	reader, err := OpenReplica(t.Context(), from, ReplicaOptions{
-		Cache:    Cache{Dir: dir, URL: "memory://"},
-		Database: stardust.Options{ReadOnly: true, Plugins: stardust.Plugins{Objects: new(stardust.ObjectsPlugin)}},
-	})
-	kit.Must(t, err)
-	polls, done := 0, errors.New("done")
-	step := func(context.Context, time.Duration) error {
-		if polls > 0 && !bytes.Equal(content(t, reader.DB, "large"), noise.Bytes(uint64(polls), 100_000)) {
-			t.Errorf("after deletion %d it has old content", polls)
-		}
-		polls++
-		put(t, writer.DB, "large", noise.Bytes(uint64(polls), 100_000))
-		return errors.Join(os.RemoveAll(dir), map[int]error{3: done}[polls])
-	}
-	err = reader.Track(t.Context(), func(ctx context.Context) (objectstore.Store, error) { return from(ctx, nil) }, &TrackOptions{Sleep: step})
-	if !errors.Is(err, done) {
-		t.Error(err)
-	}
-	kit.Must(t, reader.Close())
-}

@@ -266,7 +266,7 @@ func TestCopiesOfAnEncryptedDatabaseAreEncrypted(t *testing.T) {
 
 // TestOptionsOfADocumentEncrypt enables encryption the way programs in other languages do.
 func TestOptionsOfADocumentEncrypt(t *testing.T) {
-	read := func(text string) (*stardust.Options, error) {
+	read := func(text string) (*documents.Opening, error) {
 		document, err := stardust.Parse([]byte(text), stardust.DUST)
 		if err != nil {
 			t.Fatal(err)
