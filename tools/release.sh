@@ -13,7 +13,8 @@ set -eu
 cd -- "$(dirname -- "$0")/.."
 go=${GO:-go}
 targets=${TARGETS:-linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64 windows/arm64}
-largest=48000000 # bytes of a program; docs/design/decisions/libraries.md has the reason
+largest=48000000         # bytes of a program; docs/design/decisions/libraries.md has the reason
+largest_library=42000000 # bytes of the C library, likewise
 version=$(tools/version.sh)
 host=$("$go" env GOHOSTOS)
 toolchain=$PWD/bin/_release
@@ -89,6 +90,9 @@ libraries() {
 
 library() { # C compiler, the target as Python names it, and as Node does
 	GOOS=${target%/*} GOARCH=${target#*/} CGO_ENABLED=1 CC=$1 make --silent shared BUILD="$stage/$3"
+	bytes=$(cat "$stage/$3"/* | wc -c)
+	echo "the library for $target has $bytes bytes"
+	[ "$bytes" -le $largest_library ] || fail "that is more than $largest_library: see docs/design/decisions/libraries.md"
 	tools/package.sh python "$dist" "$stage/$3"/* "$2"
 	tools/package.sh node-library "$dist" "$stage/$3"/* "$3"
 }

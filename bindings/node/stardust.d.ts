@@ -507,7 +507,7 @@ export interface Transaction extends Reader, Pick<Database, "writeFile" | "copy"
 
 export interface Database extends View {}
 export class Database {
-  /** Opens a database, and makes it if it is missing. */
+  /** Opens a database's file, and makes it if it is missing. It also takes a bucket's URL, such as s3://lab/store. */
   static open(path: LocalPath, options?: OpenOptions): Promise<Database>;
   /** Opens a new database for a test, which is removed when it is closed. */
   static temporary(options?: OpenOptions): Promise<Database>;

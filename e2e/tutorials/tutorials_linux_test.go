@@ -36,6 +36,7 @@ func TestTheTutorialsWorkAsTheyAreWritten(t *testing.T) {
 		"docs/tutorials/branch.md":  {need.Curl},
 		"docs/tutorials/backup.md":  {need.Curl},
 		"docs/tutorials/slatedb.md": {need.Curl, need.Python, need.SlateDBPython},
+		"docs/tutorials/lake.md":    {need.Curl, need.CC, need.MinIO, need.PythonData},
 		"docs/tutorials/service.md": {need.Curl, need.CC, need.MinIO, need.PythonData, need.Django},
 	} {
 		t.Run(filepath.Base(page), func(t *testing.T) {
@@ -45,7 +46,7 @@ func TestTheTutorialsWorkAsTheyAreWritten(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			follow(t, steps(forThisMachine(t, string(text), source)), newHome(t, program))
+			follow(t, steps(forThisMachine(t, withLakePackages(t, string(text), source), source)), newHome(t, program))
 		})
 	}
 }
@@ -87,6 +88,17 @@ func forThisMachine(t *testing.T, page, source string) string {
 		"$ python3 -m venv venv && . venv/bin/activate && pip install slatedb==0.17.0\n", fmt.Sprintf("$ export PYTHONPATH='%s/bin/_slatedb'\n", source),
 		"$ python3 -m venv venv && . venv/bin/activate && pip install -q django gunicorn /path/to/stardust/bindings/python\n", fmt.Sprintf(installForService, source),
 	).Replace(page)
+}
+
+// withLakePackages gives the page that installs pandas its packages as the guides get them, and MinIO. It changes no other page.
+func withLakePackages(t *testing.T, page, source string) string {
+	t.Helper()
+	const install = "python3 -m venv venv && . venv/bin/activate && pip install -q pandas pyarrow fsspec /path/to/stardust/bindings/python\n"
+	if !strings.Contains(page, install) {
+		return page
+	}
+	packages := strings.ReplaceAll(fmt.Sprintf(withPython, source, peertest.Library(t)), "\n", " && ")
+	return strings.Replace(page, install, fmt.Sprintf("%sln -s '%s/bin/minio' ~/go/bin && export MINIO_CI_CD=on\n", packages, source), 1)
 }
 
 // installForService builds and installs the wheel as the page does, and takes the rest from bin/. Another
