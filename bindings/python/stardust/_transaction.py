@@ -27,7 +27,6 @@ from ._calls import (
 )
 from ._errors import Error, closed, invalid
 from ._file import open_file
-from ._interrupt import interruptible
 from ._library import DIRECTORY, EXCLUSIVE, FORCE, IF_EXISTS, RECURSIVE, c
 from ._opening import Opening, close_with_worker, seconds
 from ._raw import File, Opener, Upload
@@ -210,10 +209,7 @@ class Transaction(Opener):
         self._waits = waits or Waits(database._writer(), database._opening.write_timeout)
 
     def _begin(self) -> Self:
-        if self._downloads:
-            self._handle = interruptible(lambda: self._waits.handle(c.db_batch, 0), self._waits.cancel, c.batch_release)
-        else:
-            self._handle = self._waits.handle(c.db_batch, 0)
+        self._handle = self._waits.handle(c.db_batch, 0)
         return self
 
     @contextmanager
