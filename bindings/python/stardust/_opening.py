@@ -9,7 +9,7 @@ import sys
 import threading
 import time
 import weakref
-from typing import Any, Callable, ContextManager
+from typing import Any, Callable, ContextManager, cast
 
 from ._calls import Owner, document, done
 from ._errors import Error, invalid
@@ -94,7 +94,7 @@ def close_database(handle: int) -> None:
     finally:
         try:
             if c.db_downloads(handle):
-                interruptible(lambda: done(c.db_close(handle)))
+                interruptible(lambda: cast(object, done(c.db_close(handle))))
             else:
                 done(c.db_close(handle))
         except Error as error:

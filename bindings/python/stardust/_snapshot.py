@@ -67,7 +67,7 @@ class View(Opener):
         """Runs a low-level read, as `Database.call` does."""
         with document(request) as given:
             arguments = self._live(), b"objects", text(operation, "operation"), given
-            return self._patiently(lambda: value_of(new_handle(self._function("call"), *arguments)))
+            return self._patiently(lambda: cast(object, value_of(new_handle(self._function("call"), *arguments))))
 
     def export(
         self, entity: Place, to: Path, options: Request = None,

@@ -6,7 +6,7 @@ import ctypes
 import io
 import os
 from ctypes import byref, c_int64, c_size_t
-from typing import Any, Callable
+from typing import Any, Callable, cast
 
 from ._calls import Owner, as_bytes, done, integer
 from ._errors import invalid
@@ -105,7 +105,7 @@ class Stream(Owner, io.RawIOBase):
         """Reads at an offset from a stream that may wait for a bucket. An interrupted read goes on, so it has a buffer of its own."""
         length = min(length, max(self.size() - offset, 0), self.size())
         handle, buffer, count = self._live(), ctypes.create_string_buffer(length), c_size_t()
-        interruptible(lambda: done(c.stream_read_at(handle, buffer, length, offset, byref(count))))
+        interruptible(lambda: cast(object, done(c.stream_read_at(handle, buffer, length, offset, byref(count)))))
         return memoryview(buffer).cast("B")[:count.value] if length else memoryview(b"")
 
     def _download_next(self, length: int) -> memoryview:

@@ -130,7 +130,7 @@ class Reader(Owner):
 
     def _ask(self, function: Callable[..., int], *arguments: object) -> Any:
         """Calls a function of the library that may wait for a bucket, and returns its document."""
-        return self._patiently(lambda: done(function(*arguments)))
+        return self._patiently(lambda: cast(object, done(function(*arguments))))
 
     def _patiently(self, call: Callable[[], _T]) -> _T:
         """Makes a call that may wait for a bucket, such that Ctrl-C ends the wait. The call may run on another thread."""

@@ -86,7 +86,7 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
         unknown = sorted(set(common) - _COMMON_OPTIONS)
         if unknown:
             raise TypeError(f"unexpected option {unknown[0]!r}")
-        if fo is not None and target_protocol not in (None, "file", "local"):  # fsspec gives what follows :: as fo and target_protocol
+        if fo is not None and target_protocol and target_protocol not in ("file", "local"):  # fsspec gives what follows :: as fo and target_protocol
             fo = _bucket_url(target_protocol, os.fsdecode(fo))
         if fo is not None and database == conf.get("stardust", {}).get("database"):
             database = None  # fsspec has added the configured default, which a URL's own database overrides

@@ -4,7 +4,6 @@ import os
 import pickle
 
 import pytest
-
 import stardust
 from stardust.fsspec import StardustFileSystem
 

@@ -17,13 +17,12 @@ import fsspec
 import numpy
 import pandas
 import pytest
+import stardust
+import stardust.aio
 from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
 from django.core.files.base import ContentFile
 from django.db.migrations.writer import MigrationWriter
-
-import stardust
-import stardust.aio
 from stardust.django import StardustStorage
 from stardust.fsspec import StardustFileSystem
 
