@@ -205,11 +205,9 @@ func (l *laptop) killedImport() {
 		l.t.Fatal(err)
 	}
 	kit.Eventually(l.t, "the import reads the endless file", func() bool { return slices.Contains(read(), "endless") })
-	// Meanwhile this machine can read, and a second job is told why it cannot write.
-	l.run("ls", l.url)
-	if out, err := l.command("mkdir", l.url, "second", "--lock-timeout", "0").CombinedOutput(); err == nil || !strings.Contains(string(out), "another command on this machine") {
-		l.t.Errorf("a second writer: %v: %s", err, out)
-	}
+	// Meanwhile other jobs of this machine can read and write.
+	l.run("mkdir", l.url, "second", "--lock-timeout", "0")
+	l.run("ls", l.url, "second")
 	_ = cmd.Process.Kill()
 	_ = cmd.Wait()
 }

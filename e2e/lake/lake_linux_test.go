@@ -56,7 +56,8 @@ func run(t *testing.T, env []string, program string, arguments ...string) string
 func (l *lab) pytest(t *testing.T, env []string, file string) {
 	t.Helper()
 	python := need.Program(t, need.PythonData)
-	t.Log(run(t, env, python, "-m", "pytest", "-q", "-p", "no:cacheprovider", "--basetemp", filepath.Join(need.FastDir(t), "temp"), filepath.Join("testdata", file)))
+	t.Log(run(t, env, python, "-m", "pytest", "-q", "-p", "no:cacheprovider", "-o", "faulthandler_timeout=120",
+		"--basetemp", filepath.Join(need.FastDir(t), "temp"), filepath.Join("testdata", file)))
 }
 
 func TestProgramsOpenAURL(t *testing.T) {

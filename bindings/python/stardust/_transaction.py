@@ -9,7 +9,8 @@ import weakref
 from contextlib import contextmanager
 from contextvars import ContextVar
 from ctypes import byref, c_uint64
-from typing import IO, TYPE_CHECKING, Any, Callable, Iterable, Iterator, Mapping, cast
+from functools import partial
+from typing import IO, TYPE_CHECKING, Any, Callable, Iterable, Iterator, Mapping, TypeVar, cast
 
 from . import _pool
 from ._calls import (
@@ -27,18 +28,22 @@ from ._calls import (
 )
 from ._errors import Error, closed, invalid
 from ._file import open_file
+from ._find import Search
+from ._interrupt import interruptible
 from ._library import DIRECTORY, EXCLUSIVE, FORCE, IF_EXISTS, RECURSIVE, c
 from ._opening import Opening, close_with_worker, seconds
 from ._raw import File, Opener, Upload
 from ._snapshot import Snapshot, View, name_of
 from ._stream import PIECE
-from ._types import Attributes, Branch, Bytes, Merged, NewAttributes, Node, Path, Revision, WriteOptions
+from ._types import Attributes, Branch, Bytes, Merged, NewAttributes, Node, Path, Revision, Stat, WriteOptions
 from ._unfinished import Unfinished
 from ._view import take_buffer, this_thread
 from ._waits import Waits, blocked_loop, lock_holders
 
 if TYPE_CHECKING:
     from typing_extensions import Self
+
+_T = TypeVar("_T")
 
 _SHORTEST_WAIT = 50  # milliseconds; a guest needs a round trip to the holder even if the write lock is free
 
@@ -252,6 +257,28 @@ class Transaction(Opener):
     def _write(self, function: Callable[..., int], *arguments: object) -> Any:
         return self._waits.call(function, self._live(), *arguments)
 
+    def _patiently(self, call: Callable[[], _T]) -> _T:
+        """An interrupt also cancels the transaction, whose close would otherwise wait for the abandoned call."""
+        return interruptible(call, self._waits.cancel) if self._downloads else call()
+
+    # The first read of a transaction asks the bucket for new commits, whichever read that is.
+
+    def stat(self, path: Path) -> Stat:
+        """Returns the kind, size, revision and time of a file or directory. It raises FileNotFoundError if there is none."""
+        return self._patiently(partial(super().stat, path))
+
+    def _kind(self, path: Path) -> str | None:
+        return self._patiently(partial(super()._kind, path))
+
+    def _fetch(self, path: Path, after: str, limit: int, flags: int) -> tuple[bytes, list[str]]:
+        return self._patiently(partial(super()._fetch, path, after, limit, flags))
+
+    def _search(self, *arguments: bytes | None) -> Search:
+        return self._patiently(partial(super()._search, *arguments))
+
+    def _open_file(self, path: Path) -> File:
+        return self._patiently(partial(super()._open_file, path))
+
     def _end(self, handle: int) -> None:
         c.batch_release(handle)
         lock_holders.discard(self._waits)
@@ -368,7 +395,7 @@ class Transaction(Opener):
         with self._edit(path) as name:
             digits = text(digest.get("#sha256", "") if isinstance(digest, Mapping) else digest, "digest")
             options = write_options(expected_revision, expected_entity, attributes)
-            done(c.batch_write_published_with_attributes(self._handle, name, digits, EXCLUSIVE if exclusive else 0, *options))
+            self._ask(c.batch_write_published_with_attributes, self._handle, name, digits, EXCLUSIVE if exclusive else 0, *options)
 
     def copy(self, source: Path, target: Path, *, at: Revision | Snapshot | None = None, exclusive: bool = False) -> None:
         """Copies a file or directory as Database.copy does. Without at, the original is as this transaction sees it.
@@ -376,7 +403,7 @@ class Transaction(Opener):
         After an Error with the code other_kind, it has copied nothing.
         """
         with self._edit(source) as name, self._database._snapshot_handle(at) as originals:
-            done(c.batch_copy(self._handle, name, text(os.fspath(target), "target"), originals, EXCLUSIVE if exclusive else 0))
+            self._ask(c.batch_copy, self._handle, name, text(os.fspath(target), "target"), originals, EXCLUSIVE if exclusive else 0)
 
     def branch(self, source: Path, target: Path, *, tag: str | None = None) -> None:
         """Adds the edits of Database.branch. If the transaction has edited the source, it cannot go on to edit the branch."""
@@ -426,33 +453,36 @@ class Transaction(Opener):
     @contextmanager
     def _peek(self, path: str) -> Iterator[tuple[Node | None, File | None]]:
         """Yields the node and the content of a file, if there is one. The commit does not check this read."""
+        node, file = self._patiently(partial(self._open_unchecked, path))
+        with file:
+            yield (node, file) if node else (None, None)
+
+    def _open_unchecked(self, path: str) -> tuple[Node | None, File]:
         buffer, stream = take_buffer(), c_uint64()
         try:
             with tree_path(path) as name:
                 done(c.batch_peek(self._live(), name, buffer.address, byref(stream)))
-            node = buffer.node("")
+            return buffer.node("") if stream.value else None, File(stream.value, False, self)
         finally:
             buffer.give_back()
-        with File(stream.value, False, self) as file:
-            yield (node, file) if stream.value else (None, None)
 
     def _glob(self, pattern: str) -> dict[str, Node]:
         with tree_path(pattern) as name:
-            return cast("dict[str, Node]", done(c.batch_glob(self._live(), name)))
+            return cast("dict[str, Node]", self._ask(c.batch_glob, self._live(), name))
 
     def _refresh(self) -> None:
         with self._edit("/"):
-            done(c.batch_refresh(self._handle))
+            self._ask(c.batch_refresh, self._handle)
 
     def attributes(self, path: Path) -> Attributes:
         """Returns all attributes of a file or directory."""
         with tree_path(path) as name:
-            return cast(Attributes, done(c.batch_attributes(self._live(), name)))
+            return cast(Attributes, self._ask(c.batch_attributes, self._live(), name))
 
     def mkdir(self, path: Path, *, parents: bool = False, exist_ok: bool = False) -> None:
         """Makes a directory. parents also makes the missing ones above it. exist_ok accepts one that exists."""
         with self._edit(path) as name:
-            done(c.batch_make_directory(self._handle, name, (RECURSIVE if parents else 0) | (0 if exist_ok else EXCLUSIVE)))
+            self._ask(c.batch_make_directory, self._handle, name, (RECURSIVE if parents else 0) | (0 if exist_ok else EXCLUSIVE))
 
     def makedirs(self, path: Path, *, exist_ok: bool = False) -> None:
         """Makes a directory and the missing ones above it. exist_ok accepts one that exists."""
@@ -465,11 +495,11 @@ class Transaction(Opener):
 
     def _move(self, source: Path, target: Path, flags: int, revision: int) -> None:
         with self._edit(source) as name:
-            done(c.batch_move(self._handle, name, text(os.fspath(target), "target"), flags, expected(revision)))
+            self._ask(c.batch_move, self._handle, name, text(os.fspath(target), "target"), flags, expected(revision))
 
     def _remove(self, path: Path, flags: int, revision: int, entity: int, missing_ok: bool) -> None:
         with self._edit(path) as name:
-            done(c.batch_remove_if_entity(self._handle, name, flags | (IF_EXISTS if missing_ok else 0), *conditions(revision, entity)))
+            self._ask(c.batch_remove_if_entity, self._handle, name, flags | (IF_EXISTS if missing_ok else 0), *conditions(revision, entity))
         this_thread.note_removal(path)
 
     def remove(self, path: Path, *, expected_revision: int = 0, expected_entity: int = 0, missing_ok: bool = False) -> None:
@@ -487,17 +517,17 @@ class Transaction(Opener):
     def patch(self, path: Path, patch: Mapping[str, Any] | str, expected_revision: int = 0) -> None:
         """Changes a node's attributes: None removes a member, dictionaries merge, and anything else replaces."""
         with self._edit(path) as name, patch_document(patch) as given:
-            done(c.batch_patch(self._handle, name, given, expected(expected_revision)))
+            self._ask(c.batch_patch, self._handle, name, given, expected(expected_revision))
 
     def require(self, path: Path, revision: int) -> None:
         """Refuses the transaction unless a node still has a revision, as for a file that was only read."""
         with self._edit(path) as name:
-            done(c.batch_require(self._handle, name, expected(revision)))
+            self._ask(c.batch_require, self._handle, name, expected(revision))
 
     def require_free(self, path: Path) -> None:
         """Refuses the transaction if anything has a path."""
         with self._edit(path) as name:
-            done(c.batch_require_free(self._handle, name))
+            self._ask(c.batch_require_free, self._handle, name)
 
 
 class _Edit:

@@ -151,7 +151,7 @@ class Reader(Owner):
         """Returns a file's content, and the revision that a write which depends on it should expect."""
         if self._downloads and can_be_interrupted():
             self._live()  # in a new process, this opens the database, which has its own way to end early
-            return interruptible(partial(Reader.read_version, self, path))
+            return self._patiently(partial(Reader.read_version, self, path))
         if self._reads_by_snapshot:
             return self._read_version_by_snapshot(path)
         read = getattr(c, self._prefix + "read_file")

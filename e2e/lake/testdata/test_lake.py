@@ -293,6 +293,11 @@ def interrupt(call, mode="silent"):
     return raised.value
 
 
+def in_transaction(db, function):
+    with db.transaction() as tx:
+        function(tx)
+
+
 WAITS = {
     "open": lambda db, url: stardust.Database(url, outage_timeout=FOREVER),
     "read": lambda db, url: db.read_bytes("/data/0"),
@@ -303,7 +308,11 @@ WAITS = {
     "tags": lambda db, url: db.tags(),
     "write": lambda db, url: db.write_text("/new", ""),
     "upload": lambda db, url: db.write_bytes("/new", os.urandom(5_000_000)),
-    "transaction": lambda db, url: db.transaction().exists("/large"),
+    "exists in a transaction": lambda db, url: in_transaction(db, lambda tx: tx.exists("/large")),
+    "read in a transaction": lambda db, url: in_transaction(db, lambda tx: tx.read_bytes("/large")),
+    "find in a transaction": lambda db, url: in_transaction(db, lambda tx: list(tx.find("/"))),
+    "copy in a transaction": lambda db, url: in_transaction(db, lambda tx: tx.copy("/large", "/new")),
+    "write in a transaction": lambda db, url: in_transaction(db, lambda tx: tx.write_bytes("/new", os.urandom(1_000_000))),
     "lock": lambda db, url: db.transaction(exclusive=True),
     "compact": lambda db, url: db.compact(),
 }
@@ -317,11 +326,9 @@ def test_ctrl_c_ends_a_wait_for_the_bucket(url, name):
 
 
 def test_ctrl_c_ends_a_download_and_the_file_goes_on(url):
-    with stardust.Database(url, outage_timeout=FOREVER) as db, db.open("/large", "rb") as file, db.transaction() as tx:
+    with stardust.Database(url, outage_timeout=FOREVER) as db, db.open("/large", "rb") as file:
         interrupt(lambda: file.read(2_000_000))
         assert file.read() == LARGE
-        interrupt(lambda: tx.read_bytes("/data/0"))
-        interrupt(lambda: tx.write_bytes("/new", os.urandom(1_000_000)) or tx.commit())
 
 
 def test_ctrl_c_ends_a_commit_that_was_sent_and_the_close_after_it(url):
