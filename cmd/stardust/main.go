@@ -29,9 +29,9 @@ import (
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
-	"github.com/stardustdb/stardust/internal/bucketurl"
 	"github.com/stardustdb/stardust/internal/base/parse"
 	"github.com/stardustdb/stardust/internal/base/redact"
+	"github.com/stardustdb/stardust/internal/bucketurl"
 )
 
 func main() {

@@ -20,7 +20,9 @@ type Nearby interface {
 
 // PreferNearby makes reads look for a missing chunk in other replicas before they ask the bucket. Such a chunk is
 // verified like any other, but is not stored a second time.
-func (f *Fetcher) PreferNearby(nearby Nearby) { f.file.SetUpstream(nearbySource{chunkSource{f}, nearby}) }
+func (f *Fetcher) PreferNearby(nearby Nearby) {
+	f.file.SetUpstream(nearbySource{chunkSource{f}, nearby})
+}
 
 // nearbySource passes to a chunkSource only the chunks that no nearby replica has.
 type nearbySource struct {
