@@ -30,16 +30,21 @@ const (
 	codeAccessDenied = "access_denied"
 )
 
+// defaultURLBudget is the memory budget of a URL, in bytes. It is below a file's, since downloads take memory beside it,
+// and each of a pool's workers has its own.
+const defaultURLBudget = 64 << 20
+
 // openURL opens the database at a bucket's URL for o. ctx ends the opening.
 func (o *sharedDatabase) openURL(ctx context.Context, url string, options *documents.Opening) error {
 	if options.Temporary {
 		return newError(stardust.StatusInvalidArgument, "temporary: a temporary database is a local file, and takes no URL")
 	}
 	copyEnvironment()
-	log := options.Logger
+	log, database := options.Logger, options.Options
+	database.MemoryBudget = cmp.Or(database.MemoryBudget, defaultURLBudget)
 	unlistCache := hideDirectoryFromForks(bucketurl.ReplicasDir())
 	opened, err := bucketurl.Open(ctx, url, &bucketurl.Options{
-		Access: accessOf(options), Database: options.Options, Create: options.Create && !options.MustExist, CacheSize: options.CacheSize, OnDemand: true,
+		Access: accessOf(options), Database: database, Create: options.Create && !options.MustExist, CacheSize: options.CacheSize, OnDemand: true,
 		Problem: bucketProblem(log), Warning: func(err error) { log.Warn(explainWarning(url, err)) },
 	})
 	if err != nil {

@@ -205,9 +205,9 @@ func (l *laptop) killedImport() {
 		l.t.Fatal(err)
 	}
 	kit.Eventually(l.t, "the import reads the endless file", func() bool { return slices.Contains(read(), "endless") })
-	// Meanwhile other jobs of this machine can read and write.
-	l.run("mkdir", l.url, "second", "--lock-timeout", "0")
-	l.run("ls", l.url, "second")
+	// Meanwhile other jobs of this machine can open the URL to read and to write. A commit would keep old backups alive.
+	l.run("ls", l.url)
+	l.run("mkdir", "-p", l.url, l.name, "--lock-timeout", "0")
 	_ = cmd.Process.Kill()
 	_ = cmd.Wait()
 }

@@ -50,6 +50,8 @@ type FetchOptions struct {
 	Unlock func(context.Context, objectstore.Store) (objectstore.Store, error)
 	// Refuse returns the error of a read that needs an origin which [Access.IsNamed] does not accept. It is required.
 	Refuse func(origin string) error
+	// Explain, if not nil, puts an error of opening the bucket into the caller's words.
+	Explain func(url string, err error) error
 	// Problem means the same as the field of [bucketdb.FetchOptions].
 	Problem func(error)
 }
@@ -77,6 +79,9 @@ func Fetch(ctx context.Context, db *stardust.DB, o *FetchOptions) (stop func() e
 			return nil, refused
 		}
 		store, err := lazy.Get(ctx)
+		if err != nil && o.Explain != nil {
+			return nil, o.Explain(lazy.URL, err)
+		}
 		if err != nil || o.Unlock == nil {
 			return store, err
 		}

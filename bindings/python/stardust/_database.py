@@ -121,7 +121,7 @@ class Database(Writable):
         path: The database's file, or the URL of a bucket, such as "s3://lab/store". Any number of processes and machines
             may have a URL open. A write is in the bucket when it returns, and every later read sees it.
         options: A dict of rarer options, or DUST text. It must have `"plugins": {"objects": {}}`.
-            "memoryBudget" is the number of bytes for buffers and caches, 256 MiB by default.
+            "memoryBudget" is the number of bytes for buffers and caches: by default 256 MiB, or 64 MiB for a URL.
             "compression" is "none" or "zstd", for new content. "mustExist" refuses to make the file.
             "guest", if False, waits for a running serve, mount or watch instead of writing through it.
             "sharedOnly" admits only processes that ask for shared too.

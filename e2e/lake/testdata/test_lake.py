@@ -372,6 +372,6 @@ def test_the_scalars_of_numpy_and_pandas_are_plain_attributes():
             stored = db.attributes("/file")
             assert (stored["given"], type(stored["given"])) == (stored["plain"], type(stored["plain"]))
             assert db.count("/", {"given": value}) == 1
-        for value in numpy.zeros(2), numpy.float32("nan"), numpy.timedelta64(1, "ns"), numpy.datetime64("NaT"), pandas.NaT, Path():
+        for value in numpy.zeros(2), numpy.float32("nan"), numpy.timedelta64(1, "ns"), numpy.datetime64("NaT", "s"), pandas.NaT, Path():
             with pytest.raises((TypeError, ValueError), match=r"^metrics\.loss: "):
                 db.write_text("/file", "", attributes={"step": 1, "metrics": {"loss": value}})
