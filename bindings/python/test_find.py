@@ -21,6 +21,7 @@ class Case(unittest.TestCase):
     def setUp(self):
         directory = tempfile.TemporaryDirectory()
         self.addCleanup(directory.cleanup)
+        gc.collect()  # the garbage of earlier tests may have handles
         self.addCleanup(self.check_handles, stardust.live_handles())
         self.file = Path(directory.name, "db")
         self.db = stardust.Database(self.file, shared=True)
