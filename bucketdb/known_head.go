@@ -5,9 +5,7 @@ import (
 	"encoding/json"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
-	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/lineage"
-	"github.com/stardustdb/stardust/objectstore"
 )
 
 // The replica in a cache is opened by every short process, and mostly finds nothing new. Comparing it with the log takes
@@ -24,9 +22,9 @@ func rememberHead(ctx context.Context, db database, o *PullOptions, head *batchl
 	}
 }
 
-// resumeAtKnownHead reports whether the file is known to have all of the log. It then sets the puller's bucket and head.
-func (p *puller) resumeAtKnownHead(ctx context.Context, store objectstore.Store) bool {
-	if !p.options.isCacheReplica || p.db.file() == nil || p.bucket != nil || p.wantedKeepSetting != p.currentKeepSetting {
+// resumeAtKnownHead reports whether the file is known to have all of the log. It then sets the puller's head.
+func (p *puller) resumeAtKnownHead(ctx context.Context) bool {
+	if !p.options.isCacheReplica || p.db.file() == nil || p.isCloning || p.wantedKeepSetting != p.currentKeepSetting {
 		return false
 	}
 	// After any error, the full comparison decides.
@@ -36,14 +34,13 @@ func (p *puller) resumeAtKnownHead(ctx context.Context, store objectstore.Store)
 		return false
 	}
 	at, err := p.db.Position(ctx)
-	if err != nil || at != head.After {
+	if err != nil || at != head.After || head.Identity != p.bucket.Identity {
 		return false
 	}
-	b := bucket.New(store, head.Identity)
-	if hasTip, _ := lineage.HadTip(ctx, p.db, at, &head); !hasTip || !b.Log.IsStillHead(ctx, &head) {
+	if hasTip, _ := lineage.HadTip(ctx, p.db, at, &head); !hasTip || !p.options.isFreshClone && !p.bucket.Log.IsStillHead(ctx, &head) {
 		return false
 	}
-	b.RaiseHeadHint(head.Number)
-	p.bucket, p.head, p.lastBatch, p.localPosition, p.report.Revision = b, &head, &head, at, at.Transaction
+	p.bucket.RaiseHeadHint(head.Number)
+	p.head, p.lastBatch, p.localPosition, p.report.Revision = &head, &head, at, at.Transaction
 	return true
 }

@@ -11,7 +11,7 @@ import (
 // the next one.
 //
 // A run is a sequence of calls of which each begins about where the last has ended. Each call announces to the upstream
-// its own range, and as many further bytes as its run has read since its first call. A run from the payload's
+// its own range, and as many further bytes as lie between its run's first call and itself. A run from the payload's
 // start is probably a scan, and announces twice that.
 
 const (
@@ -24,15 +24,16 @@ const (
 // readRun is a Reader's current run. Its fields are offsets in the payload.
 type readRun struct {
 	start, firstEnd, end int64
+	lastStart            int64 // of the latest call that has moved end
 	announced            int64 // the upstream knows of the bytes before it
 }
 
 // bytesAhead returns how many bytes after the run's end will probably be read.
 func (u *readRun) bytesAhead() int64 {
 	if u.start == 0 && u.end > u.firstEnd {
-		return max(2*(u.end-u.firstEnd), minBytesAheadOfScan)
+		return max(2*(u.lastStart-u.firstEnd), minBytesAheadOfScan)
 	}
-	return u.end - u.firstEnd
+	return max(0, u.lastStart-u.firstEnd)
 }
 
 // maxHintBytes is [Upstream.MaxHintBytes], or zero without an upstream.
@@ -55,7 +56,9 @@ func (r *Reader) expect(ctx context.Context, offset, length int64) {
 	if u.end == 0 || offset < u.start || offset > u.end+runSlack {
 		*u = readRun{start: offset, firstEnd: end, announced: offset}
 	}
-	u.end = max(u.end, end)
+	if end > u.end {
+		u.lastStart, u.end = offset, end
+	}
 	// Announcing more only once most is used up keeps the requests large.
 	from, to := max(u.announced, offset), min(u.end+u.bytesAhead(), offset+most, r.payload.Size)
 	isDue := from < min(u.end+u.bytesAhead()/4, offset+most/2, r.payload.Size)
