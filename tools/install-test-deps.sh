@@ -8,19 +8,18 @@
 #     Blob Storage, what compiles the TypeScript client, Jest, Express and eslint, by npm ci (package-lock.json)
 #   - Debian's awscli, s3cmd, flatbuffers-compiler, litmus, rclone, cadaver, davfs2, nginx, restic and
 #     chromium; for the mount fuse3, sqlite3, git, vim and rsync; and for the C library gcc,
-#     g++, clang with its sanitizers, valgrind, pkg-config and python3 with pip; and mypy, where apt-get works
+#     g++, clang with its sanitizers, valgrind, pkg-config and python3 with pip, where apt-get works
 #   - Debian's acl, attr, exfatprogs and exfat-fuse, for restores, and curl, for the tutorials
 #   - Debian's btrfs-progs and xfsprogs, for full volumes, and runsc, which is gVisor
 #   - Debian's strace, which counts flushes, umoci, which unpacks images, shellcheck, and systemd for the check of the unit in deploy/
 #   - Debian's borgbackup, with pyfuse3 for its mount, as a peer in the benchmarks
 #   - promtool out of Debian's prometheus, into bin/
-#   - conda-forge's litestream, SeaweedFS, MinIO, rclone, ruff, actionlint and golangci-lint, into bin/, where micromamba
-#     is; "make lint" builds its linter where it isn't
-#   - conda-forge's Python with pandas, pyarrow, fsspec, DuckDB, zarr, xarray, gunicorn and pytest, into bin/_python-data/
-#   - conda-forge's current Node.js, into bin/_node-current/
+#   - conda-forge's litestream, SeaweedFS, MinIO, rclone and actionlint, into bin/, where micromamba is
+#   - conda-forge's Python, and in it by pip pandas, pyarrow, fsspec, DuckDB, zarr, xarray, gunicorn and pytest, into bin/_python-data/
+#   - ruff and mypy, by pip, into bin/_python-lint/
 #   - the oldest Python that the wheel claims, into bin/_python-oldest/
 #   - SlateDB for Python, by pip, into bin/_slatedb/
-#   - Django, Pillow and gevent for conda-forge's Python, by pip, into bin/_django/, and two older Djangos beside it
+#   - Django, Pillow and gevent for conda-forge's Python, by pip, into bin/_django/, and the last long-term release of Django beside it
 #   - FastAPI and uvicorn for the same Python, by pip, into bin/_fastapi/
 #   - Polars, deltalake, pyiceberg and pylance for the same Python, by pip, into bin/_tables/
 #
@@ -85,12 +84,11 @@ packages() {
 	[ -x /usr/bin/flatc ] || missing="$missing flatbuffers-compiler"
 	[ -x /usr/bin/gcc ] || missing="$missing gcc libc6-dev"
 	[ -x /usr/bin/g++ ] || missing="$missing g++"
-	[ -x /usr/bin/clang ] || missing="$missing clang"
-	ls /usr/lib/llvm-*/lib/clang/*/lib/linux/libclang_rt.asan-* >/dev/null 2>&1 || missing="$missing libclang-rt-dev"
+	[ -x /usr/bin/clang-22 ] || missing="$missing clang-22"
+	ls /usr/lib/llvm-22/lib/clang/*/lib/*/libclang_rt.asan* >/dev/null 2>&1 || missing="$missing libclang-rt-22-dev"
 	[ -x /usr/bin/pkg-config ] || missing="$missing pkg-config"
 	[ -x /usr/bin/python3 ] || missing="$missing python3"
 	[ -x /usr/bin/pip3 ] || missing="$missing python3-pip"
-	[ -x /usr/bin/mypy ] || missing="$missing mypy"
 	command -v shellcheck >/dev/null || missing="$missing shellcheck"
 	command -v systemd-analyze >/dev/null || missing="$missing systemd"
 	[ -x /usr/bin/valgrind ] || missing="$missing valgrind libc6-dbg"
@@ -168,6 +166,16 @@ pip_install() { # Python, a folder of bin/, and packages with versions on PyPI
 	keep "bin/$1" "$* $("$python" --version)" "$python" -m pip install --quiet --only-binary :all: --target "$@"
 }
 
+# The version is that of .python-version, since pyiceberg has no build for a later one.
+python_with() { # a folder of bin/, and packages with versions on PyPI
+	keep "bin/$1" "$(cat .python-version) $*" python_create "$@"
+}
+
+python_create() {
+	conda_create "$1" "python=$(cat "$root/.python-version")" pip && created=$1 && shift &&
+		"$created/bin/python" -m pip install --quiet --only-binary :all: "$@"
+}
+
 wheels() { pip_install "$root/bin/_python-data/bin/python" "$@"; }
 
 oldest_python() {
@@ -183,8 +191,8 @@ servers() {
 
 case $only in
 release)
-	environment _release gcc_impl_linux-64=15.2.0 gcc_impl_linux-aarch64=15.2.0 gcc_impl_win-64=15.2.0 \
-		sysroot_linux-64=2.28 sysroot_linux-aarch64=2.28 auditwheel=6.6.0 twine=6.2.0 python=3.13 ca-certificates
+	environment _release gcc_impl_linux-64=16.2.0 gcc_impl_linux-aarch64=16.2.0 gcc_impl_win-64=16.2.0 \
+		sysroot_linux-64=2.28 sysroot_linux-aarch64=2.28 auditwheel=6.6.0 twine=6.2.0 python=3.14 ca-certificates
 	# These compilers would make every library search this directory, on every user's machine.
 	sed -i 's/%{!static:-rpath [^}]*}//' bin/_release/lib/gcc/*-linux-gnu/*/specs
 	build nfpm nfpm github.com/goreleaser/nfpm/v2/cmd/nfpm
@@ -204,22 +212,19 @@ site)
 ?*) absent "$only: the argument is release, pythons or site" ;;
 esac
 
-linter=$(awk '$1 == "github.com/golangci/golangci-lint/v2" { print substr($2, 2) }' tools.mod)
-
 # Side by side: one waits for the network while another compiles or unpacks.
 (packages; pip_install python3 _slatedb slatedb==0.17.0; keep bin/promtool debian promtool) &
 [ -x /usr/bin/gcc ] || wait # cgo may need it
 servers &
-(conda litestream litestream=0.5.10; conda weed seaweedfs=4.18; conda minio minio-server=2025.01.20.14.49.07; conda rclone rclone=1.73.3; conda ruff ruff=0.16.9; conda actionlint actionlint=1.7.12; conda golangci-lint "golangci-lint=$linter"
-	environment _python-data python=3.13 pip pandas=3.0.6 pyarrow=25.0.0 fsspec=2026.9.0 python-duckdb=1.5.1 pytest=9.1.1 zarr=3.4.1 xarray=2026.9.0 gunicorn=25.3.0
+(conda litestream litestream=0.5.10; conda weed seaweedfs=4.18; conda minio minio-server=2025.01.20.14.49.07; conda rclone rclone=1.73.3; conda actionlint actionlint=1.7.12
+	python_with _python-data pandas==3.1.2 pyarrow==27.0.0 fsspec==2027.1.0 duckdb==2.0.1 pytest==9.2.0 zarr==3.5.0 xarray==2026.12.0 gunicorn==27.0.1
+	python_with _python-lint ruff==0.17.9 mypy==2.5.0
 	oldest_python
-	environment _node-current nodejs=26.10.0
-	wheels _fastapi fastapi==0.170.1 starlette==1.11.2 anyio==4.17.0 uvicorn==0.58.0
-	wheels _tables polars==2.2.0 deltalake==1.7.0 pyiceberg==0.12.0 sqlalchemy==2.1.10 pylance==15.0.0 pyarrow==25.0.0
-	wheels _django django==6.1.4 asgiref==3.14.0 sqlparse==0.6.1 pillow==13.0.0 gevent==26.9.0
-	wheels _django-4.2 --no-deps django==4.2.30; wheels _django-5.2 --no-deps django==5.2.20) &
+	wheels _fastapi fastapi==0.171.0 starlette==1.11.2 anyio==4.17.0 uvicorn==0.59.1
+	wheels _tables polars==2.2.0 deltalake==1.8.0 pyiceberg==0.12.0 sqlalchemy==2.1.11 pylance==15.0.0 pyarrow==27.0.0
+	wheels _django django==6.1.4 asgiref==3.14.1 sqlparse==0.6.1 pillow==13.1.0 gevent==26.9.0
+	wheels _django-5.2 --no-deps django==5.2.20) &
 for folder in e2e/slatedb e2e/page client/typescript tools/s3conformance/js tools/azurite tools/lint tools/jest tools/express bindings/node; do
 	modules "$folder"
 done
 wait
-touch -c bin/golangci-lint # or make would take the kept one for older than its pin

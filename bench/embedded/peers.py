@@ -16,10 +16,10 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 
-import diskcache  # type: ignore[import]
+import diskcache  # type: ignore[import-not-found]
 import stardust
 import stardust.aio
-from agentfs_sdk import AgentFS, AgentFSOptions  # type: ignore[import]
+from agentfs_sdk import AgentFS, AgentFSOptions  # type: ignore[import-not-found]
 
 FILES, ROUNDS = 500, 5
 SYNCHRONOUS_FULL = 2

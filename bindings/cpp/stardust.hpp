@@ -1,4 +1,4 @@
-// stardust.hpp - the Stardust C library for C++17, in one header.
+// stardust.hpp - the Stardust C library for C++23, in one header.
 //
 // Every class owns one handle of stardust.h, can be moved and not copied, and
 // ends the handle when it goes. Calls that fail throw stardust::Error. What the C

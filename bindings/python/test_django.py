@@ -10,7 +10,7 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import django
 import pytest
@@ -55,8 +55,6 @@ with connection.schema_editor() as editor:
 @contextmanager
 def configured(**options):
     with override_settings(STORAGES={"default": {"BACKEND": "stardust.django.StardustStorage", "OPTIONS": options}}):
-        # Django 4.2 derives this older setting from an override, and then prefers it, without the options.
-        vars(settings._wrapped).pop("DEFAULT_FILE_STORAGE", None)
         yield
 
 
@@ -335,9 +333,9 @@ def test_the_other_calls_of_a_storage(storage):
     assert storage.save(pathlib.Path("d/e/f"), io.StringIO("text")) == "d/e/f"
     assert storage.save(None, ContentFile(b"", name="./d//g")) == "d/g"
     assert (storage.listdir("d/"), storage.size("d/e/f")) == ((["e"], ["g"]), 4)
-    assert abs(storage.get_modified_time("d/g") - datetime.now(timezone.utc)) < timedelta(hours=1)
+    assert abs(storage.get_modified_time("d/g") - datetime.now(UTC)) < timedelta(hours=1)
     with override_settings(USE_TZ=False):
-        assert abs(storage.get_modified_time("d/g") - datetime.now(timezone.utc).astimezone().replace(tzinfo=None)) < timedelta(hours=1)
+        assert abs(storage.get_modified_time("d/g") - datetime.now(UTC).astimezone().replace(tzinfo=None)) < timedelta(hours=1)
     for name in "d/e/f", "d/e", "missing":
         storage.delete(name)
     with pytest.raises(OSError):

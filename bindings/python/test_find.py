@@ -4,7 +4,7 @@ import asyncio
 import gc
 import tempfile
 import unittest
-from datetime import date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta, timezone
 from pathlib import Path
 
 import stardust
@@ -281,7 +281,7 @@ class History(Case):
     def test_an_undo_takes_the_latest_change_and_no_tag_or_time(self):
         self.db.write_text("/mistake", "")
         self.db.set_tag("monday")
-        for state in ("good", datetime.now(timezone.utc), "1 second ago"):
+        for state in ("good", datetime.now(UTC), "1 second ago"):
             with self.assertRaisesRegex(stardust.Error, "restore goes back"):
                 self.db.undo(state)
         self.db.undo("latest")

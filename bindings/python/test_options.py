@@ -2,6 +2,7 @@
 
 import asyncio
 import errno
+import itertools
 import os
 import pickle
 import sys
@@ -122,7 +123,7 @@ class RoomInAHolder(Case):
                 with self.db.open("/log", "ab") as log:
                     log.write(content[-100:])
                 stored.append(self.db.info()["storedBytes"])
-            growth = sorted(after - before for before, after in zip(stored, stored[1:]))
+            growth = sorted(after - before for before, after in itertools.pairwise(stored))
             self.assertLessEqual(growth[-3], 1024)  # twice a chunk may have doubled
             for _ in range(3):
                 self.assertEqual(self.db.read_bytes("/log"), content)

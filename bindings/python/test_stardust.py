@@ -14,9 +14,10 @@ import tempfile
 import threading
 import unittest
 import zipfile
-from datetime import datetime, timedelta, timezone
+from collections.abc import Callable
+from datetime import UTC, datetime, timedelta, timezone
 from pathlib import Path, PurePosixPath
-from typing import Any, Callable
+from typing import Any
 from unittest import mock
 
 import stardust
@@ -203,7 +204,7 @@ class History(Case):
 
     def test_a_time_is_a_revision(self) -> None:
         self.db.write_text("/f", "old")
-        between = datetime.now(timezone.utc)
+        between = datetime.now(UTC)
         self.db.write_text("/f", "new")
         first = self.db.history("/f")[0]["time"]
         in_microseconds = datetime.fromisoformat(first[:-1].ljust(26, "0")[:26] + "+00:00")

@@ -3,7 +3,6 @@
 import asyncio
 import os
 import signal
-import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextvars import Context, copy_context
@@ -98,8 +97,7 @@ class Turns(Case):
         written = []
         with self.db.transaction(exclusive=True):
             inherited = copy_context()  # as in free-threaded Python
-            thread = threading.Thread(target=write, context=inherited) if sys.version_info >= (3, 14) else threading.Thread(target=inherited.run, args=(write,))
-            thread._context = inherited
+            thread = threading.Thread(target=write, context=inherited)
             thread.start()
             with ThreadPoolExecutor(1) as pool:  # a context that is passed on purpose still counts
                 self.assertRaises(ValueError, pool.submit(copy_context().run, write).result)

@@ -61,7 +61,7 @@ func strict() []string {
 
 // programs are the arguments that compile what testdata/tests.c runs.
 func programs() []string {
-	arguments := []string{"-std=c11"}
+	arguments := []string{"-std=c23"}
 	for _, file := range []string{"tests", "examples", "badinput", "features", "paths", "batches", "service", "find", "signals", "disk", "threads", "garbage", "faulty"} {
 		arguments = append(arguments, filepath.Join("testdata", file+".c"))
 	}

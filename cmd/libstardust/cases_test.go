@@ -166,7 +166,7 @@ func (l *library) testCases(t *testing.T) {
 	}
 	programs := filepath.Join("testdata", "cases")
 	t.Run("C", func(t *testing.T) {
-		runSteps(t, env, l.compile(t, "cc", "cases", "-std=c11", filepath.Join(programs, "cases.c")))
+		runSteps(t, env, l.compile(t, "cc", "cases", "-std=c23", filepath.Join(programs, "cases.c")))
 	})
 	t.Run("Python", func(t *testing.T) {
 		runSteps(t, env, need.Program(t, need.Python), filepath.Join(programs, "cases.py"))

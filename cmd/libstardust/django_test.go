@@ -21,7 +21,6 @@ func (l *library) testDjango(t *testing.T) {
 		{"6.1", "", "test_generated.py"},
 		{"6.1", "", "test_django.py"},
 		{"5.2", django + "-5.2:", "test_django.py"},
-		{"4.2", django + "-4.2:", "test_django.py"},
 	} {
 		env := append(elsewhere(t), "PYTHONPATH="+filepath.Join(dir, "site")+":"+c.before+django, "PYTHONDONTWRITEBYTECODE=1")
 		if got := runIn(t, dir, env, python, "-m", "django", "--version"); !strings.HasPrefix(got, c.version) {

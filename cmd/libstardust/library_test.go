@@ -23,7 +23,7 @@ func TestLibrary(t *testing.T) {
 	}
 	beside("Archive", l.testArchive) // takes longest
 	beside("GCC", func(t *testing.T) { l.testSanitized(t, "gcc", need.GCCSanitizers) })
-	beside("Clang", func(t *testing.T) { l.testSanitized(t, "clang", need.ClangSanitizers) })
+	beside("Clang", func(t *testing.T) { l.testSanitized(t, "clang-22", need.ClangSanitizers) })
 	beside("ProgramsSurviveTheirSignalHandlers", l.testSignalHandlers)
 	beside("BindingsRunEveryExample", l.testBindings)
 	beside("EveryLanguageGivesTheSameAnswers", l.testCases)

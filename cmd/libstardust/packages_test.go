@@ -210,8 +210,8 @@ func (l *library) testTarballs(t *testing.T) {
 	npm := need.Program(t, need.Npm)
 	dir, env := t.TempDir(), elsewhere(t)
 	write(t, filepath.Join(dir, "package.json"), `{"type": "module"}`)
-	run(t, "cp", "-RL", koffi, dir) // in place of the registry's
-	runIn(t, dir, env, npm, "install", "--ignore-scripts", "--no-audit", "--no-fund", "--omit=dev", "./koffi",
+	run(t, "cp", "-RL", koffi, only(t, filepath.Join(koffi, "..", "@koromix"), "koffi-*"), dir) // in place of the registry's
+	runIn(t, dir, env, npm, "install", "--ignore-scripts", "--no-audit", "--no-fund", "--omit=dev", "./koffi", only(t, dir, "koffi-*"),
 		only(t, pack(t, "node", l.installed("lib/libstardust.so.2")), "stardustdb-"+release.Version+".tgz"),
 		only(t, pack(t, "client"), "stardust-client-"+release.Version+".tgz"))
 	write(t, filepath.Join(dir, "first.ts"), firstProgram(t, "node.md", "js"))

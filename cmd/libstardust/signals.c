@@ -5,7 +5,7 @@
  *
  * The problem: a handler without SA_ONSTACK runs on the stack that the signal interrupts.
  * A goroutine's stack has room for a few hundred bytes more, so the handler overwrites
- * Go's memory. Node, gevent, Python before 3.10 and signal() all omit the flag.
+ * Go's memory. Node, gevent and signal() all omit the flag.
  *
  * Invariants: every handler has SA_ONSTACK, and every thread that runs Go has a signal
  * stack. No handler is replaced or delayed, and no signal mask changes.

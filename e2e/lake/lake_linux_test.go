@@ -19,7 +19,6 @@ import (
 type lab struct{ source, library, endpoint string }
 
 func newLab(t *testing.T) *lab {
-	need.NoRace(t)
 	if need.Short(t) {
 		t.Skip("builds the library")
 	}
@@ -61,6 +60,7 @@ func (l *lab) pytest(t *testing.T, env []string, file string) {
 }
 
 func TestProgramsOpenAURL(t *testing.T) {
+	need.NoRace(t)
 	t.Parallel()
 	l := newLab(t)
 	t.Run("Python", func(t *testing.T) {
@@ -92,6 +92,7 @@ func TestProgramsOpenAURL(t *testing.T) {
 }
 
 func TestALargeFileTakesLittleMemory(t *testing.T) {
+	need.NoRace(t)
 	need.BeforeRelease(t)
 	l := newLab(t)
 	for _, action := range []string{"write", "read"} {

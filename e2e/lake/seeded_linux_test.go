@@ -170,6 +170,7 @@ func (w *seededWorker) step(random *rand.Rand) {
 }
 
 func TestNoReadIsStaleWhileWorkersDieAndLinesBreak(t *testing.T) {
+	need.NoRace(t)
 	need.Long(t)
 	t.Parallel()
 	l := newLab(t)

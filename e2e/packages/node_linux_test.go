@@ -45,11 +45,15 @@ func TestThePackageForNode(t *testing.T) {
 	node, npm := need.Program(t, need.Node), need.Program(t, need.Npm)
 	dist := newUser(t).dist
 	platform := "linux-" + strings.Replace(runtime.GOARCH, "amd64", "x64", 1)
-	koffi := filepath.Join(t.TempDir(), "koffi.tgz")
-	kit.Run(t, exec.Command("tar", "-C", need.Program(t, need.Koffi), "--transform", "s/^./package/", "-cf", koffi, "."))
+	var koffi []string // its own package, and that of its native code
+	own := need.Program(t, need.Koffi)
+	for _, dir := range []string{own, filepath.Join(own, "..", "@koromix", "koffi-"+platform)} {
+		koffi = append(koffi, filepath.Join(t.TempDir(), "koffi.tgz"))
+		kit.Run(t, exec.Command("tar", "-C", dir, "--transform", "s/^./package/", "-cf", koffi[len(koffi)-1], "."))
+	}
 	ours, err := filepath.Glob(filepath.Join(dist, "stardustdb-*.tgz"))
 	kit.Must(t, err)
-	published, unpublished := serveRegistry(t, append(ours, koffi)...), serveRegistry(t, koffi)
+	published, unpublished := serveRegistry(t, append(ours, koffi...)...), serveRegistry(t, koffi...)
 
 	install := func(t *testing.T, registry string, args ...string) *user {
 		u := newUser(t, node, "/bin/sh") // koffi has a script that looks for its own binary

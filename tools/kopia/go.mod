@@ -1,6 +1,6 @@
 module github.com/stardustdb/stardust/tools/kopia
 
-go 1.26.0
+go 1.27.0
 
 tool github.com/kopia/kopia
 

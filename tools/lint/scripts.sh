@@ -25,8 +25,8 @@ check() { # thing of internal/testing/need, files, command
 }
 
 python='\.py$' javascript='\.[cm]?js$'
-check ruff "$(files "$python")" bin/ruff check --quiet --no-cache
-check mypy "$(sources "$python")" mypy --strict --enable-incomplete-feature=Unpack --follow-imports=silent --cache-dir=.lint-cache/mypy
+check ruff "$(files "$python")" bin/_python-lint/bin/ruff check --quiet --no-cache
+check mypy "$(sources "$python")" bin/_python-lint/bin/mypy --strict --follow-imports=silent --cache-dir=.lint-cache/mypy
 check python3 bindings/python/stardust python3 $tools/docstrings.py
 check eslint "$(files '\.[cm]?[jt]s$')" $tools/node_modules/.bin/eslint --config $tools/eslint.config.js
 check tsc "$(sources "$javascript")" $tools/types.sh

@@ -5,7 +5,7 @@ set -eu
 tools=$(dirname -- "$0")
 status=0
 report=$("$tools/node_modules/.bin/tsc" --noEmit --allowJs --checkJs --strict --skipLibCheck --pretty false \
-	--target es2023 --module preserve --moduleDetection force --typeRoots "$tools/node_modules/@types" "$@") || status=$?
+	--target es2025 --module preserve --moduleDetection force --typeRoots "$tools/node_modules/@types" "$@") || status=$?
 [ -n "$report" ] || exit $status
 printf '%s\n' "$report" | awk -F'(' '
 	NR == FNR { exempt[$0]; next }

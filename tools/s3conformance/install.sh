@@ -1,7 +1,7 @@
 #!/bin/sh
 # Installs the client programs with which the tests of gateway/s3 try the S3
 # endpoint: Debian's awscli and s3cmd when run as root, and the AWS SDK for
-# JavaScript, pinned in js/package-lock.json. Node.js 20 must be there.
+# JavaScript, pinned in js/package-lock.json. Node.js 26 must be there.
 set -eu
 here=$(CDPATH='' cd -- "$(dirname -- "$0")" && pwd)
 if ! command -v /usr/bin/aws >/dev/null || ! command -v s3cmd >/dev/null; then

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import sys
-import warnings
 from pathlib import Path
 from typing import Any
 
-import pdoc  # type: ignore[import]
-from django.conf import settings  # type: ignore[import]
+import pdoc  # type: ignore[import-not-found]
+from django.conf import settings  # type: ignore[import-not-found]
 
 
 def members_to_show(cls: Any) -> list[Any]:
@@ -22,7 +21,6 @@ def members_to_show(cls: Any) -> list[Any]:
 
 if __name__ == "__main__":
     settings.configure()  # pdoc inspects all that stardust.django imports
-    warnings.filterwarnings("ignore", "Cannot determine where")  # before Python 3.12, a TypedDict does not record its bases
     pdoc.doc.Class.own_members = property(members_to_show)
     pdoc.doc.Class.inherited_members = {}
     pdoc.render.configure(docformat="google", show_source=False)

@@ -8,7 +8,7 @@ runs:
     - uses: ./.github/actions/go
     - uses: actions/setup-node@v4
       with:
-        node-version: 20
+        node-version: 26
     - uses: mamba-org/setup-micromamba@v2
     - uses: dtolnay/rust-toolchain@stable
       with:

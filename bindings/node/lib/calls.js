@@ -1,7 +1,7 @@
 // What goes into a call of the library and what comes out, on this thread or another.
 "use strict";
 
-/** @import { KoffiFunction } from "koffi" */
+/** @import { KoffiFunction } from "./library.js" */
 /** @import * as api from "../stardust" */
 
 const { setImmediate } = require("node:timers/promises");

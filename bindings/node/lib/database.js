@@ -1,7 +1,7 @@
 // Databases.
 "use strict";
 
-/** @import { KoffiFunction } from "koffi" */
+/** @import { KoffiFunction } from "./library.js" */
 /** @import * as api from "../stardust" */
 /** @import { WriteArguments } from "./arguments" */
 /** @import { WithState } from "./snapshot" */

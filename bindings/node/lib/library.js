@@ -1,6 +1,7 @@
 // The functions and structures of stardust.h, by koffi.
 "use strict";
 
+/** @typedef {ReturnType<import("koffi").LibraryHandle["func"]>} KoffiFunction */
 const koffi = require("koffi");
 const { load } = require("./load.js");
 
@@ -9,11 +10,11 @@ const library = load();
 /**
  * Returns a named type, which it defines once. koffi keeps names when this module is loaded again, as by Jest.
  * @param {string} name
- * @param {string | Record<string, string | import("koffi").IKoffiCType>} definition a prototype, or a structure's members
+ * @param {string | Record<string, string | koffi.TypeObject>} definition a prototype, or a structure's members
  */
 function type(name, definition) {
   try {
-    return koffi.resolve(name);
+    return koffi.type(name);
   } catch {
     return typeof definition === "string" ? koffi.proto(definition) : koffi.struct(name, definition);
   }
@@ -34,7 +35,7 @@ if (version < 2000 || version >= 3000) {
 
 /**
  * The functions, without "stardust_" in their names.
- * @type {Record<string, import("koffi").KoffiFunction>}
+ * @type {Record<string, KoffiFunction>}
  */
 const c = {};
 for (const declaration of [

@@ -38,7 +38,7 @@ function snapshotOf(database, name, signal) {
  * Runs a call that creates a handle as a background job, and returns that handle.
  * @param {number} database
  * @param {AbortSignal | undefined} signal
- * @param {import("koffi").KoffiFunction} call
+ * @param {import("./library.js").KoffiFunction} call
  * @param {unknown[]} values
  * @returns {Promise<number>}
  */

@@ -1,7 +1,7 @@
 // Transactions: edits that become one revision, or nothing.
 "use strict";
 
-/** @import { KoffiFunction } from "koffi" */
+/** @import { KoffiFunction } from "./library.js" */
 /** @import * as api from "../stardust" */
 /** @import { WriteArguments } from "./arguments" */
 /** @import { Enter } from "./guard" */

@@ -26,9 +26,9 @@ function watched(watch, call) {
   const { progress, problem, cancel } = watch ?? {};
   /** @type {unknown[]} */
   const thrown = [];
-  /** @type {koffi.IKoffiRegisteredCallback[]} */
+  /** @type {bigint[]} */
   const registered = [];
-  /** @type {(type: koffi.IKoffiCType, callback: (...values: any[]) => unknown) => unknown} */
+  /** @type {(type: koffi.TypeObject, callback: (...values: any[]) => unknown) => unknown} */
   const guard = (type, callback) => {
     const pointer = koffi.register((/** @type {unknown[]} */ ...values) => {
       try {

@@ -1,7 +1,7 @@
 // Writes: they go on in the background, and an abort ends their waits.
 "use strict";
 
-/** @import { KoffiFunction } from "koffi" */
+/** @import { KoffiFunction } from "./library.js" */
 /** @import * as api from "../stardust" */
 /** @import { WriteArguments } from "./arguments" */
 /** @import { Lane } from "./lane" */

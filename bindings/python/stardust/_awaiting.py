@@ -13,19 +13,18 @@ from __future__ import annotations
 import asyncio
 import threading
 import time
+from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
 from contextvars import copy_context
 from ctypes import byref, c_uint64
-from typing import Any, Callable, TypeVar
+from typing import Any
 
 from ._errors import unknown_outcome
 from ._interrupt import TaskState, task_state
 from ._library import after_fork, c
 from ._pool import aio_task
 from ._waits import STEP, Undo, Waits, drop
-
-_T = TypeVar("_T")
 
 
 class _Workers:
@@ -86,7 +85,7 @@ async def _wait_despite_cancel(future: asyncio.Future[Any]) -> None:
             await asyncio.wait([future])
 
 
-async def in_thread(function: Callable[..., _T], *arguments: object, undo: Undo | None = None, **keywords: object) -> _T:
+async def in_thread[T](function: Callable[..., T], *arguments: object, undo: Undo | None = None, **keywords: object) -> T:
     """Runs a call that needs no write lock on the thread pool. If the task is cancelled meanwhile, undo gets the
     call's result.
     """

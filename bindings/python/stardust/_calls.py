@@ -7,17 +7,15 @@ import json
 import math
 import operator
 import os
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import AbstractContextManager, contextmanager, suppress
 from ctypes import byref, c_int64, c_size_t, c_uint64, c_void_p
-from typing import TYPE_CHECKING, Any, Callable, ContextManager, Iterator, Mapping
+from typing import Any, Self
 
 from ._errors import OK, Error, closed, error_of, invalid
 from ._library import DUST, JSON, CError, c
 from ._types import Bytes, Conditions, NewAttributes, Path, Request, WriteOptions
 from ._values import encode
-
-if TYPE_CHECKING:
-    from typing_extensions import Self
 
 
 def done(result: int) -> Any:
@@ -78,7 +76,7 @@ def document(request: Request) -> Iterator[int]:
             c.document_release(handle)
 
 
-def patch_document(patch: Mapping[str, Any] | str) -> ContextManager[int]:
+def patch_document(patch: Mapping[str, Any] | str) -> AbstractContextManager[int]:
     if not isinstance(patch, (Mapping, str)):
         raise TypeError(f"patch must be a mapping or str, not {type(patch).__name__}")
     return document(patch if isinstance(patch, str) else dict(patch))

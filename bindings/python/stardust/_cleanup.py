@@ -32,25 +32,13 @@ def has_reached_a_library(error: BaseException) -> bool:
     """Reports whether the library that has called this package is handling an exception, or was given it in an __exit__."""
     handler = error.__traceback__ and error.__traceback__.tb_frame
     frame: FrameType | None = caller()
-    if _is_exiting_with(error, caller()):  # an __exit__ in C, as of pyarrow's streams, has no frame
+    if _instruction(caller()) == "WITH_EXCEPT_START":  # an __exit__ in C, as of pyarrow's streams, has no frame
         return True
     while frame and str(frame.f_globals.get("__name__")).startswith(_LIBRARIES):
         if frame is handler or frame.f_code.co_name == "__exit__" and _has_in_locals(frame, error):
             return True
         frame = frame.f_back
     return False
-
-
-def _is_exiting_with(error: BaseException, frame: FrameType) -> bool:
-    """Reports whether a frame is calling an __exit__ because of an exception."""
-    if _instruction(frame) != "WITH_CLEANUP_START":
-        return _instruction(frame) == "WITH_EXCEPT_START"
-    # Python 3.8 ends every with statement with WITH_CLEANUP_START, so see whether the exception arose in its block.
-    arose = error.__traceback__
-    if not arose or arose.tb_frame is not frame:
-        return False
-    blocks = (one for one in dis.get_instructions(frame.f_code) if one.opname == "SETUP_WITH")
-    return any(block.offset < arose.tb_lasti < block.argval for block in blocks if block.argval == frame.f_lasti)
 
 
 def _has_in_locals(frame: FrameType, error: BaseException) -> bool:

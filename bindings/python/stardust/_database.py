@@ -7,9 +7,11 @@ import os
 import sys
 import threading
 import weakref
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager
 from datetime import timedelta
 from functools import partial
-from typing import Any, Callable, ContextManager, Iterable, Iterator, Mapping, Sequence, TypeVar, cast
+from typing import Any, TypeVar, cast
 
 from ._calls import (
     HELD_ELSEWHERE,
@@ -385,7 +387,7 @@ class Database(Writable):
             transaction._waits.timeout = shortest
             return function(transaction)
 
-    def track_commits(self) -> ContextManager[list[int]]:
+    def track_commits(self) -> AbstractContextManager[list[int]]:
         """Collects the revisions that this thread or task makes in this database: with db.track_commits() as commits.
 
         Each write, closed file and transaction adds one, which undo takes. A write that changes nothing adds none.

@@ -70,7 +70,7 @@ class Error(OSError):
         return cause if is_told and not self.code else f"{cause} ({self.code or self.name})"
 
     def __str__(self) -> str:
-        return self.strerror if self._is_from_library else super().__str__()
+        return str(self.strerror) if self._is_from_library else super().__str__()
 
     def __reduce__(self) -> str | tuple[Any, ...]:
         if not self._is_from_library:

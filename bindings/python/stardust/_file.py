@@ -11,9 +11,10 @@ import io
 import re
 import sys
 import time
+from collections.abc import Callable
 from functools import lru_cache
 from types import FrameType
-from typing import IO, Any, Callable, cast
+from typing import IO, Any, cast
 
 from ._calls import PLAIN_WRITE, tree_path
 from ._cleanup import caller, has_reached_a_library, is_called_by

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Iterator, Mapping, Sequence
 from ctypes import byref, c_char_p, c_int
-from typing import Any, Iterator, Literal, Mapping, Sequence, TypedDict, cast
+from typing import Any, Literal, TypedDict, cast
 
 from ._calls import Owner, done, integer, object_text
 from ._errors import invalid

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import errno
 import posixpath
+from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from typing import Any, Iterator
+from typing import Any
 
-from fsspec import AbstractFileSystem  # type: ignore[import]
+from fsspec import AbstractFileSystem  # type: ignore[import-not-found]
 
 from ._calls import write_options
 from ._errors import invalid

@@ -5,12 +5,13 @@ from __future__ import annotations
 import glob
 import posixpath
 import re
-from typing import Any, Callable, Dict, Optional
+from collections.abc import Callable
+from typing import Any
 
-from fsspec import AbstractFileSystem  # type: ignore[import]
-from fsspec.utils import other_paths  # type: ignore[import]
+from fsspec import AbstractFileSystem  # type: ignore[import-not-found]
+from fsspec.utils import other_paths  # type: ignore[import-not-found]
 
-Found = Dict[str, Optional[Dict[str, Any]]]  # paths, with their details if a listing has given them
+Found = dict[str, dict[str, Any] | None]  # paths, with their details if a listing has given them
 
 
 class _Protocol(AbstractFileSystem):  # type: ignore[misc]

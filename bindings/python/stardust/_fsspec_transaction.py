@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import threading
 from collections import deque
+from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
-from typing import Any, Iterator
+from typing import Any, Self
 
-from fsspec.transaction import Transaction  # type: ignore[import]
+from fsspec.transaction import Transaction  # type: ignore[import-not-found]
 
 from ._errors import Error, invalid, stale
 from ._file import Written
@@ -33,7 +34,7 @@ class FileSystemTransaction(Transaction):  # type: ignore[misc]
         self._seen_writes = threading.local()  # how many of a thread's own writes the batch has seen
         self._appends: dict[str, Output] = {}  # appended files stay open here, so that the next append need not copy them again
 
-    def __enter__(self) -> FileSystemTransaction:  # noqa: PYI034 (Self needs Python 3.11)
+    def __enter__(self) -> Self:
         if self._depth == 0:
             self.start()
         self._depth += 1

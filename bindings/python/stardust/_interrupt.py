@@ -11,16 +11,16 @@ import _thread
 import queue
 import sys
 import threading
+from collections.abc import Callable
 from contextlib import suppress
 from contextvars import ContextVar
-from typing import Any, Callable, Generic, TypeVar
+from typing import Any
 
 from ._errors import Error, canceled
 from ._library import after_fork
 
 _STEP = 0.05  # seconds between two looks for a cancellation, and on Windows for Ctrl-C
 
-_T = TypeVar("_T")
 
 
 class TaskState:
@@ -36,12 +36,12 @@ _idle_helpers: list[queue.SimpleQueue[_Call[Any]]] = []  # the queue of each
 after_fork(_idle_helpers.clear)
 
 
-class _Call(Generic[_T]):
+class _Call[T]:
     """A call on its way to a helper, and its outcome on the way back."""
 
-    def __init__(self, function: Callable[[], _T], undo: Callable[[_T], object] | None) -> None:
+    def __init__(self, function: Callable[[], T], undo: Callable[[T], object] | None) -> None:
         self._function, self._undo = function, undo
-        self._values: list[_T] = []  # lists, since exactly one of two threads can pop an item
+        self._values: list[T] = []  # lists, since exactly one of two threads can pop an item
         self._errors: list[BaseException] = []
         self._is_abandoned = False
         self.ended = _thread.allocate_lock()
@@ -56,7 +56,7 @@ class _Call(Generic[_T]):
         if self._is_abandoned:
             self.abandon()
 
-    def outcome(self) -> _T:
+    def outcome(self) -> T:
         if self._errors:
             raise self._errors.pop()
         return self._values.pop()
@@ -97,7 +97,7 @@ def can_be_interrupted() -> bool:
     return _thread.get_ident() == threading.main_thread().ident or task_state.get() is not None
 
 
-def _without_helper(function: Callable[[], _T]) -> _T:
+def _without_helper[T](function: Callable[[], T]) -> T:
     """Calls a function on this thread, such that it does not ask for a helper again."""
     token = _is_direct.set(True)
     try:
@@ -106,7 +106,7 @@ def _without_helper(function: Callable[[], _T]) -> _T:
         _is_direct.reset(token)
 
 
-def interruptible(function: Callable[[], _T], stop: Callable[[], object] | None = None, undo: Callable[[_T], object] | None = None) -> _T:
+def interruptible[T](function: Callable[[], T], stop: Callable[[], object] | None = None, undo: Callable[[T], object] | None = None) -> T:
     """Returns the result of a function that may wait for a bucket. After an interrupt, stop is called to end the function
     early, and undo gets its result, if there is one.
     """

@@ -12,8 +12,9 @@ import os
 import threading
 import time
 import weakref
+from collections.abc import Callable
 from contextlib import suppress
-from typing import Any, Callable
+from typing import Any
 
 from ._database import Database, writers
 from ._errors import Error, invalid

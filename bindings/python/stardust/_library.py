@@ -8,8 +8,9 @@ import platform
 import shutil
 import sys
 import threading
+from collections.abc import Callable
 from ctypes import POINTER, c_char_p, c_int, c_int32, c_int64, c_size_t, c_uint32, c_uint64, c_void_p
-from typing import Any, Callable
+from typing import Any
 
 DUST, JSON = 0, 1
 EXCLUSIVE, APPEND, RECURSIVE, DIRECTORY, SHARED, IF_EXISTS, BACKGROUND, NAMES, EXACT = 1, 2, 4, 8, 16, 32, 64, 256, 512

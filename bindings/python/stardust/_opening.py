@@ -9,7 +9,9 @@ import sys
 import threading
 import time
 import weakref
-from typing import Any, Callable, ContextManager, cast
+from collections.abc import Callable
+from contextlib import AbstractContextManager
+from typing import Any, cast
 
 from ._calls import Owner, document, done
 from ._errors import Error, invalid
@@ -56,7 +58,7 @@ def _close_those_of_worker() -> None:
             database._close_unasked()
 
 
-def reopen_lock() -> ContextManager[object]:
+def reopen_lock() -> AbstractContextManager[object]:
     """Returns the lock under which a handle of another process is replaced."""
     return _reopening
 

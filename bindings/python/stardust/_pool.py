@@ -12,11 +12,12 @@ from __future__ import annotations
 import sys
 import threading
 import time
+from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from functools import partial
 from importlib import import_module
-from typing import Any, Iterator, NamedTuple
+from typing import Any, NamedTuple
 
 _TASK_LOOKUPS = 1000  # how often to look for the task that awaits a pool call, a millisecond apart
 

@@ -6,9 +6,10 @@ import io
 import os
 import warnings
 from collections import UserString
+from collections.abc import Callable
 from ctypes import byref, c_uint64
 from functools import cached_property
-from typing import Any, Callable
+from typing import Any
 
 from ._calls import PLAIN_WRITE, Owner, done, integer, new_handle, text, tree_path
 from ._errors import DataDroppedWarning, Error, invalid, read_only
@@ -52,7 +53,7 @@ class File(Stream):
             after_close()
 
 
-class SmallFile(Owner, io.BytesIO):  # type: ignore[misc]
+class SmallFile(Owner, io.BytesIO):
     """A file that was read whole when it was opened. Its handle is the snapshot that keeps its revision."""
 
     mode = "rb"
@@ -64,7 +65,7 @@ class SmallFile(Owner, io.BytesIO):  # type: ignore[misc]
         self._source: Owner | None = source  # keeps the database from being collected and closed
 
     @property
-    def name(self) -> Name:  # type: ignore[override]
+    def name(self) -> Name:
         return Name(os.fsdecode(self.path))
 
     def size(self) -> int:

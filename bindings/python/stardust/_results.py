@@ -16,7 +16,7 @@ class _SameAsDict(type):
 
 
 # mypy sees a conflict of metaclasses, since its stubs derive dict from an abstract class. Python does not.
-class _Result(dict, metaclass=_SameAsDict):  # type: ignore[type-arg, misc]
+class _Result(dict, metaclass=_SameAsDict):  # type: ignore[type-arg]
     """A dict whose copies and pickles are plain dicts."""
 
     __slots__ = ()
@@ -25,14 +25,14 @@ class _Result(dict, metaclass=_SameAsDict):  # type: ignore[type-arg, misc]
         return dict, (dict(self),)
 
 
-class WriteResult(_Result):  # type: ignore[misc]
+class WriteResult(_Result):
     """The dict that a write returns. Its attribute commit is the revision that the write made, or 0. A copy or a pickle is a plain dict."""
 
     __slots__ = ("commit",)
     commit: int
 
 
-class MatchResult(_Result):  # type: ignore[misc]
+class MatchResult(_Result):
     """The dict that find yields. It also equals a dict that lacks only "modified", such as one built from a write's result."""
 
     __slots__ = ()

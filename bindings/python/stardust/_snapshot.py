@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import os
 import threading
-from contextlib import nullcontext
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import AbstractContextManager, nullcontext
 from datetime import date, datetime
 from functools import partial
-from typing import IO, Any, BinaryIO, Callable, ContextManager, Iterator, Literal, Mapping, NoReturn, TextIO, cast, overload
+from typing import IO, Any, BinaryIO, Literal, NoReturn, TextIO, cast, overload
 
 from ._calls import HELD_ELSEWHERE, document, done, integer, local_path, new_handle, number, parse, text, tree_path, value_of, write_options
 from ._errors import Error, invalid
@@ -152,7 +153,7 @@ class View(Opener):
                 page = view._page(path, page[-1]["name"], min(limit, _PAGE))
                 yield from page
 
-    def _at_one_revision(self) -> ContextManager[View]:
+    def _at_one_revision(self) -> AbstractContextManager[View]:
         return nullcontext(self)
 
 

@@ -5,8 +5,9 @@ from __future__ import annotations
 import ctypes
 import io
 import os
+from collections.abc import Callable
 from ctypes import byref, c_int64, c_size_t
-from typing import Any, Callable, cast
+from typing import Any, cast
 
 from ._calls import Owner, as_bytes, done, integer
 from ._errors import invalid

@@ -6,11 +6,12 @@ import os
 import sys
 import threading
 import weakref
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar
 from ctypes import byref, c_uint64
 from functools import partial
-from typing import IO, TYPE_CHECKING, Any, Callable, Iterable, Iterator, Mapping, TypeVar, cast
+from typing import IO, Any, Self, TypeVar, cast
 
 from . import _pool
 from ._calls import (
@@ -39,9 +40,6 @@ from ._types import Attributes, Branch, Bytes, Merged, NewAttributes, Node, Path
 from ._unfinished import Unfinished
 from ._view import take_buffer, this_thread
 from ._waits import Waits, blocked_loop, lock_holders
-
-if TYPE_CHECKING:
-    from typing_extensions import Self
 
 _T = TypeVar("_T")
 

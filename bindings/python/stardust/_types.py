@@ -3,21 +3,22 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Mapping, Sequence
 from datetime import date
-from typing import Any, Dict, Literal, Mapping, Optional, Sequence, Tuple, TypedDict, Union
+from typing import Any, Literal, TypedDict
 
-Path = Union[str, bytes, "os.PathLike[str]", "os.PathLike[bytes]"]
-Request = Optional[Union[str, Mapping[str, Any], Sequence[Any]]]  # a str is DUST
-Report = Dict[str, Any]
-Place = Union[Path, int]  # a path in the database, or an entity
-Revision = Union[int, str, date]  # a number, "latest", a tag or a time
-Attributes = Dict[str, Any]
-Bytes = Union[bytes, bytearray, memoryview]
-Filter = Optional[Union[str, Mapping[str, Any]]]  # a str is DUST
-Facet = Tuple[Union[str, int, float, bool], int]  # a value, and the number of nodes that have it
-NewAttributes = Optional[Union[str, Mapping[str, Any]]]  # the attributes that a write sets; a str is DUST
-Conditions = Tuple[int, int]  # the revision and the entity that a write expects; 0 allows any
-WriteOptions = Tuple[int, int, Optional[bytes]]  # the Conditions of a file's write, and the attributes that it sets
+Path = str | bytes | os.PathLike[str] | os.PathLike[bytes]
+Request = str | Mapping[str, Any] | Sequence[Any] | None  # a str is DUST
+Report = dict[str, Any]
+Place = Path | int  # a path in the database, or an entity
+Revision = int | str | date  # a number, "latest", a tag or a time
+Attributes = dict[str, Any]
+Bytes = bytes | bytearray | memoryview
+Filter = str | Mapping[str, Any] | None  # a str is DUST
+Facet = tuple[str | int | float | bool, int]  # a value, and the number of nodes that have it
+NewAttributes = str | Mapping[str, Any] | None  # the attributes that a write sets; a str is DUST
+Conditions = tuple[int, int]  # the revision and the entity that a write expects; 0 allows any
+WriteOptions = tuple[int, int, bytes | None]  # the Conditions of a file's write, and the attributes that it sets
 
 
 class _Node(TypedDict):

@@ -95,7 +95,7 @@ class _FailingStderr:
 @atexit.register
 def _fail_exit() -> None:
     if _unreported or any(database.open for database in list(_all)):
-        sys.stderr = _FailingStderr(sys.stderr)  # type: ignore[assignment]
+        sys.stderr = _FailingStderr(sys.stderr)
 
 
 def _forget_parents_files() -> None:

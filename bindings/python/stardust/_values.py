@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import sys
-from datetime import date, datetime, timezone
+from datetime import UTC, date, datetime
 from typing import Any
 
 _MAX_DEPTH = 32  # names in the path to an unsupported value; a dict may contain itself
@@ -17,7 +17,7 @@ def in_utc(time: datetime) -> datetime:
         _refuse(time)
     if hasattr(time, "to_pydatetime"):  # the astimezone of a pandas.Timestamp refuses a time without a zone
         time = time.to_pydatetime(warn=False)
-    return time.astimezone(timezone.utc).replace(tzinfo=None)
+    return time.astimezone(UTC).replace(tzinfo=None)
 
 
 def _refuse(value: object) -> Any:

@@ -10,10 +10,11 @@ import struct
 import sys
 import threading
 import weakref
-from contextlib import ExitStack, contextmanager, nullcontext
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from contextvars import ContextVar
 from functools import partial
-from typing import TYPE_CHECKING, Any, Callable, ContextManager, Iterator, Mapping, Sequence, TypeVar, cast
+from typing import Any, TypeVar, Unpack, cast
 
 from ._calls import Owner, done, integer, text, tree_path
 from ._errors import Error, invalid
@@ -22,9 +23,6 @@ from ._interrupt import can_be_interrupted, interruptible
 from ._library import IF_EXISTS, NAMES, CListing, CVersion, c
 from ._types import Facet, Filter, Match, Node, Path, Stat
 from ._waits import Waits
-
-if TYPE_CHECKING:
-    from typing_extensions import Unpack
 
 _BUFFER_SIZE = 256 << 10  # bytes; enough for a page of a listing, and for most files
 _NODE = struct.Struct("=4q12xi64s8x40s")  # stardust_node, without the time's numbers
@@ -139,7 +137,7 @@ class Reader(Owner):
     def _function(self, name: str) -> Callable[..., int]:
         return cast("Callable[..., int]", getattr(c, self._prefix + name))
 
-    def _at_one_revision(self) -> ContextManager[Reader]:
+    def _at_one_revision(self) -> AbstractContextManager[Reader]:
         """Yields a reader of the same files that no other writer changes."""
         return nullcontext(self)
 

@@ -10,8 +10,9 @@ from __future__ import annotations
 import sys
 import time
 import weakref
+from collections.abc import Callable
 from ctypes import byref, c_uint64
-from typing import Any, Callable
+from typing import Any, Self
 
 from . import _pool
 from ._calls import done
@@ -191,7 +192,7 @@ class Waits:
         if self._bound:
             self._bound.close()
 
-    def __enter__(self) -> Waits:  # noqa: PYI034 (Self needs Python 3.11)
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *_: object) -> None:

@@ -5,18 +5,18 @@ from __future__ import annotations
 import os
 import queue
 import threading
+from collections.abc import Callable
 from concurrent.futures import Future
 from ctypes import byref
 from functools import partial
-from sys import is_finalizing
-from typing import Any, Callable, Optional
+from typing import Any
 
 from ._calls import Owner, done
 from ._errors import Error, error_of
 from ._library import CWatch, ProblemFunction, Progress, ProgressFunction, c
 
-OnProgress = Optional[Callable[[Progress], object]]
-OnProblem = Optional[Callable[[str, bool, Error], object]]
+OnProgress = Callable[[Progress], object] | None
+OnProblem = Callable[[str, bool, Error], object] | None
 
 
 class Cancel(Owner):
@@ -118,8 +118,6 @@ class Watch:
 
 def _start(work: Callable[[], None]) -> bool:
     """Starts a thread, unless the interpreter is exiting."""
-    if is_finalizing():  # before Python 3.12, start would wait for good
-        return False
     try:
         threading.Thread(target=work, name="stardust", daemon=True).start()
     except RuntimeError:

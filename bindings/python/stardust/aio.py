@@ -12,23 +12,12 @@ from __future__ import annotations
 
 import asyncio
 import os
-from contextlib import asynccontextmanager, contextmanager, nullcontext
+from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, asynccontextmanager, contextmanager, nullcontext
 from itertools import islice
 from typing import (
-    TYPE_CHECKING,
     Any,
-    AsyncGenerator,
-    AsyncIterable,
-    AsyncIterator,
-    Callable,
-    ContextManager,
-    Generic,
-    Iterable,
-    Iterator,
-    Mapping,
-    Sequence,
-    TypeVar,
-    Union,
+    Unpack,
     cast,
 )
 
@@ -66,18 +55,13 @@ from ._types import (
 from ._view import removals_of_task, this_thread
 from ._waits import Undo, Waits
 
-if TYPE_CHECKING:
-    from typing_extensions import Unpack
-
 __all__ = ["Database", "File", "Snapshot", "Transaction", "connect"]
 
 _FLAGS = {"wb": 0, "xb": EXCLUSIVE, "ab": APPEND | SHARED}
 _READ_SIZE = 256 << 10  # bytes that an iteration yields at a time
 _PAGE = 1000  # nodes that a thread fetches at a time
 
-_T = TypeVar("_T")
-_Sync = TypeVar("_Sync", _database.Database, _snapshot.Snapshot, _transaction.Transaction)
-_Reader = Union[_snapshot.View, _transaction.Transaction]
+_Reader = _snapshot.View | _transaction.Transaction
 
 
 class File:
@@ -136,17 +120,17 @@ class File:
         return await as_job(waits, function, handle, *arguments)
 
 
-class _View(Generic[_Sync]):
+class _View[Sync: (_database.Database, _snapshot.Snapshot, _transaction.Transaction)]:
     """The reads by path. sync is the blocking object, which has all other calls."""
 
-    def __init__(self, sync: _Sync) -> None:
-        self.sync: _Sync = sync
+    def __init__(self, sync: Sync) -> None:
+        self.sync: Sync = sync
 
-    async def _reader(self) -> ContextManager[_Reader]:
+    async def _reader(self) -> AbstractContextManager[_Reader]:
         """Returns a context manager for a view of the latest state, whose reads do not wait for a bucket."""
         return nullcontext(self.sync)
 
-    async def _read(self, read: Callable[[_Reader], _T], undo: Undo | None = None) -> _T:
+    async def _read[T](self, read: Callable[[_Reader], T], undo: Undo | None = None) -> T:
         with await self._reader() as view:
             return await in_thread(read, view, undo=undo)
 
@@ -253,7 +237,7 @@ class _View(Generic[_Sync]):
     @asynccontextmanager
     async def open(
         self, path: Path, mode: str = "rb", *, expected_revision: int = 0, expected_entity: int = 0, attributes: NewAttributes = None,
-    ) -> AsyncGenerator[File, None]:
+    ) -> AsyncGenerator[File]:
         """Opens a file with the mode rb, wb, xb or ab. The end of the async with stores it, and an exception drops it."""
         if mode != "rb":
             async with self._create(path, mode, expected_revision, expected_entity, attributes) as file:
@@ -269,7 +253,7 @@ class _View(Generic[_Sync]):
             await in_thread(stream.close)
 
     @asynccontextmanager
-    async def _create(self, path: Path, mode: str, revision: int, entity: int, attributes: NewAttributes) -> AsyncGenerator[File, None]:
+    async def _create(self, path: Path, mode: str, revision: int, entity: int, attributes: NewAttributes) -> AsyncGenerator[File]:
         with self._edit(path) as name:
             if mode not in _FLAGS:
                 raise invalid(f"mode {mode!r}: it must be rb, wb, xb or ab; for text, use read_text and write_text")
@@ -281,7 +265,7 @@ class _View(Generic[_Sync]):
             finally:
                 await in_thread(upload.discard)
 
-    def _edit(self, path: Path) -> ContextManager[bytes]:
+    def _edit(self, path: Path) -> AbstractContextManager[bytes]:
         return tree_path(path)
 
     async def _create_file(self, name: bytes, flags: int, options: WriteOptions) -> _raw.Upload:
@@ -301,7 +285,7 @@ class Snapshot(_View[_snapshot.Snapshot]):
     """The tree at a revision."""
 
 
-def _sync_state(at: _T | Snapshot) -> _T | _snapshot.Snapshot:
+def _sync_state[T](at: T | Snapshot) -> T | _snapshot.Snapshot:
     return at.sync if isinstance(at, Snapshot) else at
 
 
@@ -446,7 +430,7 @@ class Database(_View[_database.Database]):
         await in_thread(self.sync.close)
 
     @asynccontextmanager
-    async def transaction(self, *, exclusive: bool = False, timeout: float | None = None, message: str = "") -> AsyncGenerator[Transaction, None]:
+    async def transaction(self, *, exclusive: bool = False, timeout: float | None = None, message: str = "") -> AsyncGenerator[Transaction]:
         """Begins edits that become one revision. It belongs to its task, and to the tasks that this starts meanwhile."""
         sync = await in_thread(self.sync._new_transaction, exclusive, timeout, message)
         sync._is_async = True
@@ -466,7 +450,7 @@ class Database(_View[_database.Database]):
             sync._leave()
             await transaction.close()
 
-    async def _reader(self) -> ContextManager[_Reader]:
+    async def _reader(self) -> AbstractContextManager[_Reader]:
         if self.sync._is_consistent:
             return await self._as_of("latest")
         return nullcontext(self.sync)
@@ -492,7 +476,7 @@ class Database(_View[_database.Database]):
         return handle
 
     @asynccontextmanager
-    async def _snapshot_handle(self, at: Revision | Snapshot | None) -> AsyncGenerator[int, None]:
+    async def _snapshot_handle(self, at: Revision | Snapshot | None) -> AsyncGenerator[int]:
         """Yields the handle of a snapshot of a revision, or 0 for None."""
         if at is None:
             yield 0
@@ -658,7 +642,7 @@ class Database(_View[_database.Database]):
             arguments = self.sync._merge_arguments(target, _sync_state(since), _sync_state(at), skip, dry_run, message)
             return cast(Merged, await self._call_untimed(await self._wait_for_transactions(), c.db_merge, name, *arguments, 0))
 
-    def track_commits(self) -> ContextManager[list[int]]:
+    def track_commits(self) -> AbstractContextManager[list[int]]:
         """Collects the revisions that this task, and the tasks that it starts, make in a plain with statement. undo takes each."""
         return self.sync.track_commits()
 
@@ -674,14 +658,14 @@ class Database(_View[_database.Database]):
             return cast(News, await self._call_untimed(database, c.db_changes, name, revision, wait, 0))
 
     @asynccontextmanager
-    async def as_of(self, revision: Revision = "latest") -> AsyncGenerator[Snapshot, None]:
+    async def as_of(self, revision: Revision = "latest") -> AsyncGenerator[Snapshot]:
         """Gives an async with the tree at a revision: a number, "latest", a tag or a time."""
         with await self._as_of(revision) as snapshot:
             yield Snapshot(snapshot)
 
 
 @asynccontextmanager
-async def connect(path: Path, **options: Any) -> AsyncGenerator[Database, None]:
+async def connect(path: Path, **options: Any) -> AsyncGenerator[Database]:
     """Opens a database for an async with. It takes the keywords of stardust.Database."""
     database = Database(await in_thread(_database.Database, path, undo=_database.Database.close, **options))
     try:

@@ -12,24 +12,25 @@ import os
 import posixpath
 import re
 import threading
+from collections.abc import AsyncIterator, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from contextvars import Context
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from tempfile import SpooledTemporaryFile
 from types import TracebackType
-from typing import IO, Any, AsyncIterator, Dict, Iterator, Mapping, Tuple, cast
+from typing import IO, Any, cast
 
-from asgiref.sync import sync_to_async  # type: ignore[import]
-from django.conf import settings  # type: ignore[import]
-from django.core.exceptions import ImproperlyConfigured, SuspiciousFileOperation  # type: ignore[import]
-from django.core.files import File  # type: ignore[import]
-from django.core.files.storage import Storage, storages  # type: ignore[import]
-from django.http import FileResponse, Http404, HttpResponse, HttpResponseNotAllowed  # type: ignore[import]
-from django.utils.cache import get_conditional_response  # type: ignore[import]
-from django.utils.dateparse import parse_datetime  # type: ignore[import]
-from django.utils.deconstruct import deconstructible  # type: ignore[import]
-from django.utils.encoding import filepath_to_uri  # type: ignore[import]
-from django.utils.http import http_date  # type: ignore[import]
+from asgiref.sync import sync_to_async  # type: ignore[import-not-found]
+from django.conf import settings  # type: ignore[import-not-found]
+from django.core.exceptions import ImproperlyConfigured, SuspiciousFileOperation  # type: ignore[import-not-found]
+from django.core.files import File  # type: ignore[import-not-found]
+from django.core.files.storage import Storage, storages  # type: ignore[import-not-found]
+from django.http import FileResponse, Http404, HttpResponse, HttpResponseNotAllowed  # type: ignore[import-not-found]
+from django.utils.cache import get_conditional_response  # type: ignore[import-not-found]
+from django.utils.dateparse import parse_datetime  # type: ignore[import-not-found]
+from django.utils.deconstruct import deconstructible  # type: ignore[import-not-found]
+from django.utils.encoding import filepath_to_uri  # type: ignore[import-not-found]
+from django.utils.http import http_date  # type: ignore[import-not-found]
 
 from ._database import Database
 from ._errors import Error
@@ -39,7 +40,7 @@ from ._types import Erased, Path, Stat
 _NAMES_TO_TRY = 100  # a subclass whose get_available_name returns a taken name must not loop for ever
 _BLOCK = 128 << 10  # bytes of a response at a time
 
-_Arguments = Tuple[Tuple[Any, ...], Dict[str, Any]]  # the positional and the keyword arguments of a call
+_Arguments = tuple[tuple[Any, ...], dict[str, Any]]  # the positional and the keyword arguments of a call
 
 
 class StardustFile(File):  # type: ignore[misc]
@@ -261,7 +262,7 @@ class StardustStorage(Storage):  # type: ignore[misc]
         if modified is None:
             raise NotImplementedError(f"the database has no time for {name!r}")
         time = cast(datetime, parse_datetime(modified))
-        return time.astimezone(timezone.utc) if settings.USE_TZ else time.astimezone().replace(tzinfo=None)
+        return time.astimezone(UTC) if settings.USE_TZ else time.astimezone().replace(tzinfo=None)
 
 
 def serve(request: Any, path: str, storage: str | StardustStorage = "default") -> Any:

@@ -13,19 +13,19 @@ from __future__ import annotations
 import io
 import os
 import posixpath
-import re
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from functools import partial, partialmethod
 from glob import has_magic
-from typing import Any, Callable, Iterator, Mapping, Sequence, cast
+from typing import Any, cast
 
-from fsspec import AbstractFileSystem  # type: ignore[import]
-from fsspec.compression import compr  # type: ignore[import]
-from fsspec.config import conf  # type: ignore[import]
-from fsspec.core import get_compression  # type: ignore[import]
-from fsspec.implementations.local import LocalFileSystem, make_path_posix  # type: ignore[import]
-from fsspec.utils import tokenize  # type: ignore[import]
+from fsspec import AbstractFileSystem  # type: ignore[import-not-found]
+from fsspec.compression import compr  # type: ignore[import-not-found]
+from fsspec.config import conf  # type: ignore[import-not-found]
+from fsspec.core import get_compression  # type: ignore[import-not-found]
+from fsspec.implementations.local import LocalFileSystem, make_path_posix  # type: ignore[import-not-found]
+from fsspec.utils import tokenize  # type: ignore[import-not-found]
 
 from ._calls import write_options
 from ._database import Database
@@ -340,7 +340,7 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
 
     def modified(self, path: str) -> datetime:
         """Returns the time that an import kept, else that of the last commit of the node; 1970 if neither is known."""
-        return datetime.fromtimestamp(self.info(path).get("mtime", 0), timezone.utc)
+        return datetime.fromtimestamp(self.info(path).get("mtime", 0), UTC)
 
     def ls(self, path: str, detail: bool = True, **_: object) -> list[Any]:
         """Returns the `info` of each entry of a directory, or without detail only their paths."""
@@ -503,12 +503,5 @@ def _details(path: str, node: Any) -> dict[str, Any]:
     if "digest" in node:
         details["sha256"] = node["digest"]["#sha256"]
     if "modified" in node:
-        details["mtime"] = _seconds(node["modified"])
+        details["mtime"] = datetime.fromisoformat(node["modified"]).timestamp()
     return details
-
-
-def _seconds(time: str) -> float:
-    """Reads a time in UTC as RFC 3339 writes it. Before Python 3.11, datetime takes neither its Z nor nanoseconds."""
-    whole = datetime.fromisoformat(time[:19]).replace(tzinfo=timezone.utc)
-    fraction = re.search(r"\.\d+", time)
-    return whole.timestamp() + (float(fraction[0]) if fraction else 0)

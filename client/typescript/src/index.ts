@@ -1,4 +1,4 @@
-// A client of stardust serve, for browsers and Node.js 20 or later. Its types are
+// A client of stardust serve, for browsers and Node.js 26 or later. Its types are
 // those of the server's OpenAPI document.
 import type { components, paths } from './schema.d.ts';
 

@@ -361,7 +361,7 @@ def test_aio_reads_and_a_cancellation_ends_its_waits(url):
 
 
 def test_the_scalars_of_numpy_and_pandas_are_plain_attributes():
-    noon = datetime.datetime(2026, 3, 1, 12)  # noqa: DTZ001 - without a zone, as the others
+    noon = datetime.datetime(2026, 3, 1, 12)
     pairs = [
         (numpy.float32(0.5), 0.5), (numpy.uint8(7), 7), (numpy.bool_(True), True), (numpy.datetime64("2026-03-01"), noon.date()),
         (pandas.Timestamp(noon), noon), (numpy.datetime64(noon, "ns"), noon), (pandas.Timestamp(noon, tz="UTC"), "2026-03-01T12:00:00.000Z"),

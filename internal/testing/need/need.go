@@ -19,8 +19,7 @@ const (
 	Run386          Thing = "386"                // a kernel that runs 32-bit programs
 	Versitygw       Thing = "versitygw"          // the S3 server, built into bin/
 	VersitygwSuite  Thing = "versitygw-suite"    // the tests that it brings, built into bin/
-	Node            Thing = "node"               // Node.js 20 or later
-	CurrentNode     Thing = "current-node"       // the current Node.js, from conda-forge, in bin/
+	Node            Thing = "node"               // Node.js 26 or later
 	SlateDB         Thing = "slatedb"            // SlateDB for Node.js, by npm
 	SlateDBPython   Thing = "slatedb-python"     // SlateDB for Python, by pip, in bin/
 	Cargo           Thing = "cargo"              // Rust, with clippy and rustfmt
@@ -89,8 +88,8 @@ const (
 	GVisor          Thing = "runsc"              // Debian's gVisor
 	MemoryLimit     Thing = "cgroup"             // the right to make a control group with a limit on memory
 	Systemd         Thing = "systemd-analyze"    // checks the unit in deploy/
-	Ruff            Thing = "ruff"               // conda-forge's linter of Python, in bin/
-	Mypy            Thing = "mypy"               // Debian's checker of Python's types
+	Ruff            Thing = "ruff"               // the linter of Python, in bin/
+	Mypy            Thing = "mypy"               // the checker of Python's types, in bin/
 	ESLint          Thing = "eslint"             // the linter of JavaScript, by npm
 	Shellcheck      Thing = "shellcheck"         // Debian's linter of shell scripts
 	TSC             Thing = "tsc"                // checks JavaScript's types, by npm
@@ -125,8 +124,7 @@ func entries() []entry {
 		{Run386, "32 bits: those tests are only compiled", "", run386},
 		{Versitygw, "the S3 driver, commands and endpoint against a real server", deps, built("versitygw")},
 		{VersitygwSuite, "the S3 endpoint with the tests of versitygw", deps, built("versitygw-suite")},
-		{Node, "the end-to-end tests and the JavaScript client", "install Node.js 20 or later", node},
-		{CurrentNode, "the package for Node.js on the current Node.js", deps + ", with micromamba", built("_node-current/bin/node")},
+		{Node, "the end-to-end tests and the JavaScript client", "install Node.js 26 or later", node},
 		{SlateDB, "SlateDB 0.12 behind the sidecar", deps + ", with npm", module("e2e/slatedb/node_modules/@slatedb/uniffi")},
 		{SlateDBPython, "today's SlateDB behind the sidecar", deps + ", with pip", built("_slatedb")},
 		{Cargo, "the crate for Rust", "install Rust with rustup", program("cargo")},
@@ -152,7 +150,7 @@ func entries() []entry {
 		{Azurite, "the driver for Azure against an emulator", deps + ", with npm", module("tools/azurite/node_modules/azurite")},
 		{CC, "the C library", "apt-get install gcc libc6-dev", program("cc")},
 		{CXX, "the C library's header in C++", "apt-get install g++", program("g++")},
-		{Clang, "the C library with clang", "apt-get install clang", program("clang")},
+		{Clang, "the C library with clang", "apt-get install clang-22", program("clang-22")},
 		{Valgrind, "leaks of the C library", "apt-get install valgrind", program("valgrind")},
 		{Make, "the C library as it is installed", "apt-get install make", program("make")},
 		{PkgConfig, "what pkg-config says of the C library", "apt-get install pkg-config", program("pkg-config")},
@@ -173,7 +171,7 @@ func entries() []entry {
 		{Actionlint, "the lint of the workflows", deps + ", with micromamba", built("actionlint")},
 		{Dpkg, "the files of the .deb", "apt-get install dpkg", program("dpkg-deb")},
 		{GCCSanitizers, "faults of memory in the C library", "apt-get install gcc", sanitizers("gcc")},
-		{ClangSanitizers, "the same with clang", "apt-get install clang libclang-rt-dev", sanitizers("clang")},
+		{ClangSanitizers, "the same with clang", "apt-get install clang-22 libclang-rt-22-dev", sanitizers("clang-22")},
 		{Attributes, "what runs versitygw", "set TMPDIR to a file system with extended attributes", attributes},
 		{Mount, "full disks and bind mounts", "run as root", mount},
 		{Ordinary, "read-only places, as an ordinary user meets them", "run as another user than root", ordinary},
@@ -195,8 +193,8 @@ func entries() []entry {
 		{GVisor, "the error under gVisor", "apt-get install runsc", present("runsc")},
 		{MemoryLimit, "a small container", "run as root, with the memory controller of cgroups", memoryLimit},
 		{Systemd, "that systemd accepts the unit in deploy/", "apt-get install systemd", program("systemd-analyze")},
-		{Ruff, "the lint of Python", deps + ", with micromamba", built("ruff")},
-		{Mypy, "the types of Python", "apt-get install mypy", program("mypy")},
+		{Ruff, "the lint of Python", deps + ", with micromamba", built("_python-lint/bin/ruff")},
+		{Mypy, "the types of Python", deps + ", with micromamba", built("_python-lint/bin/mypy")},
 		{ESLint, "the lint of JavaScript and TypeScript", deps + ", with npm", module("tools/lint/node_modules/eslint")},
 		{Shellcheck, "the lint of shell scripts", "apt-get install shellcheck", program("shellcheck")},
 		{TSC, "the types of JavaScript", deps + ", with npm", module("tools/lint/node_modules/typescript")},

@@ -58,7 +58,7 @@ func node() (string, error) {
 		return "", err
 	}
 	major, _, _ := strings.Cut(strings.TrimPrefix(version, "v"), ".")
-	if n, err := strconv.Atoi(major); err != nil || n < 20 {
+	if n, err := strconv.Atoi(major); err != nil || n < 26 {
 		return "", fmt.Errorf("node is %q", version)
 	}
 	return path, nil
