@@ -535,7 +535,8 @@ func TestKeepBoundsAFileWhileItIsWritten(t *testing.T) {
 				t.Error("the content differs")
 			}
 			var run *stardust.Run
-			for transaction := range db.Tree().Commits(0) {
+			for transaction, err := range db.Tree().Commits(0) {
+				must(t, err)
 				run = cmp.Or(transaction.Run(), run)
 			}
 			if run.Bytes < size {

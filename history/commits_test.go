@@ -32,7 +32,10 @@ func TestCommitsOfADirectoryCostNothingForThoseElsewhere(t *testing.T) {
 		t.Errorf("%d commits were read", len(read))
 	}
 	var all []int64
-	for transaction := range db.Tree().Commits(0) {
+	for transaction, err := range db.Tree().Commits(0) {
+		if err != nil {
+			panic(err)
+		}
 		all = append(all, transaction.ID)
 	}
 	slices.Reverse(all)

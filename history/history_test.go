@@ -235,7 +235,10 @@ func TestACopyOfSeveralCommitsIsWhole(t *testing.T) {
 	}
 	paths := func(top string) (list []string) {
 		record, _ := nodes.Resolve(db.Tree(), top)
-		for entry := range nodes.Walk(db.Tree(), record.Entity) {
+		for entry, err := range nodes.Walk(db.Tree(), record.Entity) {
+			if err != nil {
+				t.Fatal(err)
+			}
 			list = append(list, entry.Path)
 		}
 		return list

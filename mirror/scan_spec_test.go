@@ -326,7 +326,11 @@ func (d directoryOrder) List(ctx context.Context, options *objectstore.ListOptio
 			return
 		}
 		var all []objectstore.ObjectMeta
-		for object := range d.Store.List(ctx, options) {
+		for object, err := range d.Store.List(ctx, options) {
+			if err != nil {
+				yield(object, err)
+				return
+			}
 			all = append(all, object)
 		}
 		slices.SortFunc(all, func(a, b objectstore.ObjectMeta) int {

@@ -236,7 +236,7 @@ func isLiteralBackslashName(tree stardust.Tree, path string) bool {
 }
 
 func hasChildren(tree stardust.Tree, directory int64) bool {
-	for range tree.Children(directory) {
+	for range tree.Children(directory) { //nolint:errcheck // a directory that cannot be read is not known to be empty
 		return true
 	}
 	return false

@@ -252,7 +252,10 @@ func TestADatabaseThatIsMadeAnewAtTheSameRootIsWarmed(t *testing.T) {
 				if s.bucket.getsOf(latestManifest) > 4 { // two are the test's own
 					s.Errorf("the manifest was read %d times", s.bucket.getsOf(latestManifest))
 				}
-				for object := range s.bucket.List(s.Context(), &objectstore.ListOptions{}) {
+				for object, err := range s.bucket.List(s.Context(), &objectstore.ListOptions{}) {
+					if err != nil {
+						s.Fatal(err)
+					}
 					if err := s.bucket.Delete(s.Context(), object.Path); err != nil {
 						s.Fatal(err)
 					}

@@ -200,7 +200,10 @@ func (s *scene) sendEveryRequest(slow faultfs.Op, delay time.Duration) {
 	end()
 	pass(3 * time.Minute)
 	var files []string
-	for file := range s.disk.List(s.given.Dir) {
+	for file, err := range s.disk.List(s.given.Dir) {
+		if err != nil {
+			s.Fatal(err)
+		}
 		if !slices.Contains([]string{"", ".sums"}, filepath.Ext(file.Name)) {
 			files = append(files, file.Name)
 		}
@@ -243,7 +246,10 @@ func TestAnInstallationDoesNotRenewTheWaitForASlowDisk(t *testing.T) {
 func (s *scene) crash() {
 	left := simfs.New()
 	kit.Must(s, left.MkdirAll(s.given.Dir))
-	for file := range s.disk.List(s.given.Dir) {
+	for file, err := range s.disk.List(s.given.Dir) {
+		if err != nil {
+			s.Fatal(err)
+		}
 		name := filepath.Join(s.given.Dir, file.Name)
 		if data, err := s.disk.ReadFile(name); err == nil {
 			left.WriteFile(name, data)

@@ -41,7 +41,10 @@ func alertCases() map[string]alertCase {
 		}
 	}
 	rot := func(s *scene) {
-		for file := range s.disk.List(s.given.Dir) {
+		for file, err := range s.disk.List(s.given.Dir) {
+			if err != nil {
+				s.Fatal(err)
+			}
 			if name := filepath.Join(s.given.Dir, file.Name); strings.HasSuffix(name, filepath.Base(s.ssts[0])+".obj") {
 				s.disk.WriteFile(name, make([]byte, file.Size))
 			}

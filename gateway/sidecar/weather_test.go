@@ -94,7 +94,10 @@ func (w *weather) clear() {
 
 // flipBits flips a bit in each file of each copy.
 func (w *weather) flipBits(place uint32) {
-	for entry := range w.disk.List(weatherDir) {
+	for entry, err := range w.disk.List(weatherDir) {
+		if err != nil {
+			return // the disk has a fault of its own
+		}
 		name := filepath.Join(weatherDir, entry.Name)
 		data, _ := w.disk.ReadFile(name) // none if it is gone
 		if strings.Contains(name, ".obj") && len(data) > 0 && (place%3 == 0 || strings.HasSuffix(name, ".obj")) {

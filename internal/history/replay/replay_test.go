@@ -364,7 +364,10 @@ func TestRunsKeepTheirMessagesTimesAndTags(t *testing.T) {
 	if len(runs) != 1 || runs[0].Revision != tagged {
 		t.Fatalf("the finished runs are %v, and the tag is of %d", runs, tagged)
 	}
-	for last := range theirs.Tree().Commits(tagged) {
+	for last, err := range theirs.Tree().Commits(tagged) {
+		if err != nil {
+			t.Fatal(err)
+		}
 		if run := last.Run(); !last.Time.Equal(must((*core.DB)(ours).FinishedRuns())[0].Time) || last.Message() != "night one" || run.Command != "import" || run.Sources[0] != "/home" || run.Destinations[0] != "/d" {
 			t.Errorf("%q, %+v", last.Message(), run)
 		}
@@ -386,7 +389,10 @@ func TestATransactionKeepsItsMessageAndAuthor(t *testing.T) {
 	before := latest(theirs)
 	must(replay.Commits(t.Context(), ours, theirs, common))
 	var got []string
-	for replayed := range theirs.Tree().Commits(before + 1) {
+	for replayed, err := range theirs.Tree().Commits(before + 1) {
+		if err != nil {
+			t.Fatal(err)
+		}
 		got = append(got, replayed.Author()+": "+replayed.Message())
 	}
 	if !slices.Equal(got, []string{"ada: a folder for bills", ": "}) {
