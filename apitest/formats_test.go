@@ -637,7 +637,7 @@ func TestTheEncryptedFormatIsAsDocumented(t *testing.T) {
 	if err := db.Close(); err != nil {
 		t.Fatal(err)
 	}
-	f := &encryptedFile{formatsFile: formatsFile{t: t}}
+	f := &encryptedFile{t: t}
 	if f.data, err = os.ReadFile(path); err != nil {
 		t.Fatal(err)
 	}

@@ -91,8 +91,8 @@ func (b *bench) inMemory(data []byte, read func(file string) error) step {
 			}
 			root := new(fs.Inode)
 			server, err = fs.Mount(dir, root, &fs.Options{
-				MountOptions: fuse.MountOptions{MaxWrite: 1 << 20, MaxReadAhead: 1 << 20, DisableSplice: true},
-				AttrTimeout:  new(time.Second),
+				MaxWrite: 1 << 20, MaxReadAhead: 1 << 20, DisableSplice: true,
+				AttrTimeout: new(time.Second),
 				OnAdd: func(ctx context.Context) {
 					root.AddChild("file", root.NewPersistentInode(ctx, &fs.MemRegularFile{Data: data}, fs.StableAttr{}), false)
 				},

@@ -392,7 +392,7 @@ func TestAWriterCannotHaveGCDestroyAtOnce(t *testing.T) {
 			next.RetiredPacks = append(next.RetiredPacks, p.Name)
 		}
 		for c := range s.AllChunks() {
-			next.Moves = append(next.Moves, bucketformat.Move{Row: c.Row, Location: bucketformat.Location{Offset: 4, StoredSize: c.Size}})
+			next.Moves = append(next.Moves, bucketformat.Move{Row: c.Row, Offset: 4, StoredSize: c.Size})
 		}
 	})
 	before := objectsOf(t, store, bucket.PackPrefix)

@@ -718,7 +718,7 @@ func contend(t *testing.T, writers, callers int, period time.Duration, options *
 			for j := range callers {
 				work.Go(func() {
 					for n, began := 0, time.Now(); time.Since(began) < period; n++ {
-						a := &ask{s: s, change: change{label: fmt.Sprintf("%d-%d-%d", i, j, n), chunks: [][]byte{[]byte("content")}}, expect: -1, done: make(chan struct{})}
+						a := &ask{s: s, label: fmt.Sprintf("%d-%d-%d", i, j, n), chunks: [][]byte{[]byte("content")}, expect: -1, done: make(chan struct{})}
 						asked := time.Now()
 						s.asks <- a
 						<-a.done

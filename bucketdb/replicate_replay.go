@@ -105,7 +105,7 @@ func (r *replication) pushOrReplay(ctx context.Context, lost time.Duration) (rep
 		if lost > 0 {
 			r.reportProblem(acquireLeaseForRetry(ctx, store, lost))
 		}
-		options := ReplayOptions{PullOptions: PullOptions{Keep: Keep(lazy.KeepUnfilled), Problem: push.Problem}, Database: r.options.Open}
+		options := ReplayOptions{Keep: Keep(lazy.KeepUnfilled), Problem: push.Problem, Database: r.options.Open}
 		if err := db.Close(); err != nil {
 			return err
 		}

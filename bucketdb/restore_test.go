@@ -106,7 +106,7 @@ func mustRestore(t *testing.T, tree stardust.Tree, to string, options *stardust.
 func TestATreeIsReadByPacks(t *testing.T) {
 	need.SlowUnderWine(t)
 	const count, size = 1000, 2000
-	store, origin, files := &packBytes{packReads: packReads{Store: newStore()}}, newDB(t), smallFiles(count, size)
+	store, origin, files := &packBytes{Store: newStore()}, newDB(t), smallFiles(count, size)
 	must(t, errOf(origin.Tree().Import(t.Context(), files, "/", nil)), errOf(Push(t.Context(), origin, store, nil)))
 	tree, out := lazyReader(t, cloneKeeping(t, store, KeepRead), store), need.FastDir(t)
 	costs := func(what string, requests, bytes int64) {
@@ -148,7 +148,7 @@ func TestARestoreDownloadsNoPackTwice(t *testing.T) {
 	need.SlowUnderWine(t)
 	need.NoRace(t)
 	const count, nights = 1200, 8
-	store, origin, files := &packBytes{packReads: packReads{Store: newStore()}}, newDB(t), smallFiles(count, 2000)
+	store, origin, files := &packBytes{Store: newStore()}, newDB(t), smallFiles(count, 2000)
 	names := slices.Sorted(maps.Keys(files))
 	for night := range nights {
 		some := make(fstest.MapFS)
@@ -180,7 +180,7 @@ func TestAScatteredPartOfAnEncryptedBucketCostsLittleAndIsVerified(t *testing.T)
 	origin, err := stardust.Open(filepath.Join(need.FastDir(t), "db"), options)
 	must(t, err)
 	defer origin.Close()
-	store, files := &packBytes{packReads: packReads{Store: memory.New(nil)}}, smallFiles(count, size)
+	store, files := &packBytes{Store: memory.New(nil)}, smallFiles(count, size)
 	must(t, errOf(origin.Tree().Import(ctx, files, "/", &stardust.ImportOptions{Workers: 1})), errOf(Push(ctx, origin, store, nil)))
 	path := filepath.Join(need.FastDir(t), "clone")
 	unlocked, err := Encrypt(ctx, store, options.Encryption)
@@ -331,7 +331,7 @@ func TestARestoreDownloadsNoChunkThatIsOnItsDisk(t *testing.T) {
 	const size = 104 << 20 // more than an export holds in memory
 	image := noise.Bytes(1, size+1)
 	files := fstest.MapFS{"vm1": {Data: image[:size], Mode: 0o644}, "vm2": {Data: image, Mode: 0o644}}
-	store, origin := &packBytes{packReads: packReads{Store: newStore()}}, newDB(t)
+	store, origin := &packBytes{Store: newStore()}, newDB(t)
 	must(t, errOf(origin.Tree().Import(t.Context(), files, "/", nil)), errOf(Push(t.Context(), origin, store, nil)))
 	tree, out := lazyReader(t, cloneKeeping(t, store, KeepRead), store), t.TempDir()
 	restore := func(what string, most int64) {
@@ -359,7 +359,7 @@ func TestARestoreOverARottedFileDownloadsWhatDiffers(t *testing.T) {
 	need.SlowUnderWine(t)
 	image := noise.Bytes(1, 4*chunk.Max)
 	files := fstest.MapFS{"disk": {Data: image, Mode: 0o644, ModTime: rescueEpoch}}
-	store, origin := &packBytes{packReads: packReads{Store: newStore()}}, newDB(t)
+	store, origin := &packBytes{Store: newStore()}, newDB(t)
 	must(t, errOf(origin.Tree().Import(t.Context(), files, "/", nil)), errOf(Push(t.Context(), origin, store, nil)))
 	out, rotted := t.TempDir(), slices.Clone(image)
 	copy(rotted[len(image)/2:], "four")

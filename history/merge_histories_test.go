@@ -402,7 +402,7 @@ func TestWholeHistoriesAgreeWithGit(t *testing.T) {
 	need.Ask(t, need.Git)
 	kit.EachSeed(t, need.Seeds(t, 8, 1000), func(t *testing.T, seed uint64) {
 		p := &played{
-			repository: repository{T: t, directory: need.FastDir(t)}, random: rand.New(rand.NewPCG(seed, 3)), db: empty(t),
+			T: t, directory: need.FastDir(t), random: rand.New(rand.NewPCG(seed, 3)), db: empty(t),
 			earlier: make(map[string][]string), firstPaths: make(map[string]string), isRenamed: seed%3 == 2, outcomes: make(map[string]int),
 		}
 		kit.Run(t, p.git("", "init", "--bare", "--template="))

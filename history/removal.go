@@ -55,7 +55,7 @@ func (s Scope) removalOf(ctx context.Context, db *stardust.DB, top *deletedNode)
 	if !within {
 		return nil, nil
 	}
-	r := &removal{Deletion: Deletion{Path: path, Revision: top.last.Until}, top: top, first: top.last.Until}
+	r := &removal{Path: path, Revision: top.last.Until, top: top, first: top.last.Until}
 	seen, err := s.setRevisionBefore(ctx, db, r, r.Revision)
 	if err != nil || !seen {
 		return nil, err

@@ -93,7 +93,7 @@ func LastVersions(ctx context.Context, db *stardust.DB, path string, isEnough fu
 }
 
 func versionAtPath(v nodes.PathVersion) Version {
-	return Version{Version: stardust.Version{Record: v.Record, Until: v.Until, Removed: v.Removed}, Since: v.Since}
+	return Version{Record: v.Record, Until: v.Until, Removed: v.Removed, Since: v.Since}
 }
 
 func wrapVersions(own []stardust.Version) []Version {

@@ -393,7 +393,7 @@ func TestACopyThatAnOverwriteOvertookIsHiddenHoweverLongTheLineIs(t *testing.T) 
 			t.Errorf("after the overwrite, a read gives %q", got)
 		}
 		open(nil)
-		_ = <-between // it may fail or succeed
+		<-between //nolint:errcheck // it may fail or succeed
 	})
 }
 

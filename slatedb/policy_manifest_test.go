@@ -58,7 +58,7 @@ func TestEveryTreeOfAManifestIsWarmed(t *testing.T) {
 		m := l0(1, 1)
 		m.FormatVersion = 2
 		m.Root.SortedRuns = []slateformat.SortedRun{{ID: 1, SSTs: view(2)}}
-		m.Segments = []slateformat.Segment{{Prefix: []byte("s"), Tree: slateformat.Tree{L0: view(3), SortedRuns: []slateformat.SortedRun{{SSTs: view(4)}}}}}
+		m.Segments = []slateformat.Segment{{Prefix: []byte("s"), L0: view(3), SortedRuns: []slateformat.SortedRun{{SSTs: view(4)}}}}
 		putManifest(t, remote, m)
 		n := newNode(t, remote, plainPolicy())
 		n.mustRead(1)

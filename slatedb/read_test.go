@@ -279,7 +279,7 @@ func TestTheJSONViewIsThatOfTheCommand(t *testing.T) {
 
 func TestViewsOfSegmentsShowAnyPrefix(t *testing.T) {
 	m := &slateformat.Manifest{Segments: []slateformat.Segment{
-		{Prefix: []byte("day"), Tree: slateformat.Tree{SortedRuns: []slateformat.SortedRun{{ID: 3}}}},
+		{Prefix: []byte("day"), SortedRuns: []slateformat.SortedRun{{ID: 3}}},
 		{Prefix: []byte{0xff}},
 	}}
 	text, err := json.Marshal(m.View().Segments)

@@ -55,7 +55,7 @@ func runDemo(ctx context.Context, e *env, source string, f *demoFlags) error {
 	// The demo's commands get no key and no import index: its databases are not encrypted, and its files are
 	// temporary.
 	inner := func(t ui.Terminal) *env {
-		return &env{Opener: open.Opener{Terminal: t, LockTimeout: defaultLockTimeout}}
+		return &env{Terminal: t, LockTimeout: defaultLockTimeout}
 	}
 	options := demo.Options{Source: source, Keep: f.keep, Run: func(ctx context.Context, t ui.Terminal, args []string) error {
 		root := newRootCommand(inner(t))

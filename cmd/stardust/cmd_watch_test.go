@@ -172,7 +172,7 @@ func TestWatchSkipsWhatTheDatabaseWrites(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		w := watchCommand{importFlags: importFlags{file: filepath.Join(dir, "db")}, from: dir}
+		w := watchCommand{file: filepath.Join(dir, "db"), from: dir}
 		db, err := stardust.Open(w.file, &stardust.Options{Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}})
 		if err != nil {
 			t.Fatal(err)
@@ -199,7 +199,7 @@ func TestWatchSkipsADatabaseBehindALinkAndEntersIncludedDirectories(t *testing.T
 	if err := errors.Join(os.Symlink(dir, link), rules.Add("*.d"), rules.Add("!*/")); err != nil {
 		t.Fatal(err)
 	}
-	for _, w := range []watchCommand{{importFlags: importFlags{file: filepath.Join(dir, "db")}, from: link}, {importFlags: importFlags{file: filepath.Join(link, "db")}, from: dir}} {
+	for _, w := range []watchCommand{{file: filepath.Join(dir, "db"), from: link}, {file: filepath.Join(link, "db"), from: dir}} {
 		if skip := w.skipFilter(rules, ""); !skip("db", false) || !skip("a.d", false) || skip("a.d", true) {
 			t.Errorf("%s in %s: skips the database %v, the file %v, the directory %v", w.file, w.from, skip("db", false), skip("a.d", false), skip("a.d", true))
 		}

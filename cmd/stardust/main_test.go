@@ -125,7 +125,7 @@ func expectStatus(ts *testscript.TestScript, _ bool, args []string) {
 // goes to the builder; e.err is a separate builder.
 func testEnv() (*env, *strings.Builder) {
 	out := &strings.Builder{}
-	return &env{Opener: open.Opener{Terminal: ui.Terminal{In: strings.NewReader(""), Out: bufio.NewWriter(out), Err: &strings.Builder{}, Now: time.Now}}}, out
+	return &env{In: strings.NewReader(""), Out: bufio.NewWriter(out), Err: &strings.Builder{}, Now: time.Now}, out
 }
 
 // saved returns a new file with the data.

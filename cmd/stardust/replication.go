@@ -141,7 +141,7 @@ func (f *followFlags) monitorLag(ctx context.Context, e *env, to open.Remote, sa
 		}
 	})
 	options := bucketdb.FollowOptions{
-		PushOptions: bucketdb.PushOptions{Now: e.Now, Problem: e.Problem},
+		Now: e.Now, Problem: e.Problem,
 		Every:       f.every,
 		StopTimeout: f.stopTimeout,
 		Status: func(s bucketdb.Status) {

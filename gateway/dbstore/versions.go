@@ -265,7 +265,7 @@ func (s *Store) isDeleted(now stardust.Tree, key objectstore.Path, r stardust.Re
 func (s *Store) deleteMarkerAt(now stardust.Tree, key objectstore.Path, revision int64) (pathVersion, error) {
 	meta, err := s.objectMeta(now, key, stardust.Record{Revision: revision})
 	meta.ETag = ""
-	return pathVersion{ObjectVersion: objectstore.ObjectVersion{ObjectMeta: meta, DeleteMarker: true}}, err
+	return pathVersion{ObjectMeta: meta, DeleteMarker: true}, err
 }
 
 // listVersions returns each version and delete marker of a key once, the latest first. isEnough may be nil.

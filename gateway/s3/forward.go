@@ -242,7 +242,7 @@ func (x forwardOps) newRequest(op string, query []auth.Param) (*objectstore.S3Re
 		}
 		header.Set("X-Amz-Copy-Source", source)
 	}
-	return &objectstore.S3Request{Op: op, Method: x.r.Method, Query: encodeQuery(query), S3Verbatim: objectstore.S3Verbatim{Header: header}}, nil
+	return &objectstore.S3Request{Op: op, Method: x.r.Method, Query: encodeQuery(query), Header: header}, nil
 }
 
 func encodeQuery(query []auth.Param) string {

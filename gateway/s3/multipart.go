@@ -215,7 +215,7 @@ func (x multipartOps) readNamedParts() ([]namedPart, error) {
 		if len(tags) != 1 {
 			return errors.New("a Part without ETag")
 		}
-		part := namedPart{Part: objectstore.Part{Number: number, ETag: tags[0]}}
+		part := namedPart{Number: number, ETag: tags[0]}
 		for _, other := range item.Others {
 			name, ok := strings.CutPrefix(other.XMLName.Local, "Checksum")
 			c, known := checksum.Parse(name)

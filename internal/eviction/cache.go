@@ -126,7 +126,7 @@ func (c *Cache) entry(path objectstore.Path) *entry {
 		if c.absent.Len() >= max(maxAbsent, c.kept.Len()) {
 			c.forget(c.absent.Front().Value.(*entry))
 		}
-		e = &entry{path: path, history: history{since: c.now()}}
+		e = &entry{path: path, since: c.now()}
 		c.entries[path] = e
 		c.change(e, func() {})
 	}

@@ -98,7 +98,7 @@ func describe(names []fs.DirEntry, stat func(fs.DirEntry) (Info, error), batch [
 	for from := 0; from < len(names); from += share {
 		work.Go(func() {
 			for i, name := range names[from:min(from+share, len(names))] {
-				e := described{DirEntry: DirEntry{Name: name.Name(), Regular: name.Type().IsRegular()}}
+				e := described{Name: name.Name(), Regular: name.Type().IsRegular()}
 				if e.Regular {
 					e.Info, e.err = stat(name)
 				}

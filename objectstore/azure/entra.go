@@ -34,7 +34,7 @@ func entraInEnvironment() bool {
 func defaultCredential(transport policy.Transporter, secrets *redact.Secrets) (azcore.TokenCredential, error) {
 	secrets.Add(os.Getenv("AZURE_CLIENT_SECRET"), os.Getenv("AZURE_CLIENT_CERTIFICATE_PASSWORD"), os.Getenv("AZURE_PASSWORD"))
 	chain, err := azidentity.NewDefaultAzureCredential(&azidentity.DefaultAzureCredentialOptions{
-		ClientOptions: azcore.ClientOptions{Transport: transport, Telemetry: policy.TelemetryOptions{Disabled: true}},
+		Transport: transport, Telemetry: policy.TelemetryOptions{Disabled: true},
 		// Microsoft's public service knows no private authority, and may be out of reach.
 		DisableInstanceDiscovery: os.Getenv("AZURE_AUTHORITY_HOST") != "",
 	})

@@ -54,13 +54,12 @@ func client(o Options, secrets *redact.Secrets) (_ *container.Client, err error)
 	if o.HTTPClient == nil {
 		o.HTTPClient = &http.Client{Transport: wire.Transport()}
 	}
-	options := &container.ClientOptions{ClientOptions: azcore.ClientOptions{
+	options := &container.ClientOptions{
 		Transport: wire.Watch(o.HTTPClient, o.Silence, o.Bandwidth),
 		// The caller repeats: only it knows what may be repeated.
 		Retry:           policy.RetryOptions{MaxRetries: -1},
 		PerCallPolicies: []policy.Policy{startFrom{}},
-		Telemetry:       policy.TelemetryOptions{Disabled: true},
-	}}
+		Telemetry:       policy.TelemetryOptions{Disabled: true}}
 	if o.Entra && o.Credential == nil && !o.Anonymous {
 		if o.Credential, err = defaultCredential(options.Transport, secrets); err != nil {
 			return nil, err

@@ -165,7 +165,7 @@ func TestALargeStateTakesLittleMemory(t *testing.T) {
 func TestARepackedPackHasItsChunksAndItsSize(t *testing.T) {
 	var chunks []Chunk
 	for size := int64(1); size < 1<<17; size *= 3 {
-		chunks = append(chunks, Chunk{Chunk: replica.Chunk{Size: 2 * size}, StoredSize: size, Codec: Zstd})
+		chunks = append(chunks, Chunk{Size: 2 * size, StoredSize: size, Codec: Zstd})
 	}
 	object, locations, err := Repack(chunks, func(stored [][]byte) error {
 		for i := range stored {

@@ -280,8 +280,8 @@ func fetchMissing(ctx context.Context, file *replica.DB, keeper *replica.Keeper,
 func toLocatedChunk(w *replica.Whereabouts) bucketformat.Chunk {
 	at, _ := w.Locations.Find(w.Chunk.ID)
 	return bucketformat.Chunk{
-		Chunk: replica.Chunk{Row: w.Chunk.ID, Digest: w.Chunk.Digest, Size: w.Chunk.Size},
-		Pack:  w.Locations.Pack, Offset: at.Offset, StoredSize: at.StoredSize, Codec: bucketformat.Codec(at.Codec),
+		Row: w.Chunk.ID, Digest: w.Chunk.Digest, Size: w.Chunk.Size,
+		Pack: w.Locations.Pack, Offset: at.Offset, StoredSize: at.StoredSize, Codec: bucketformat.Codec(at.Codec),
 	}
 }
 

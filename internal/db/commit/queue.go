@@ -597,7 +597,7 @@ func (q *Queue) Hold(ctx context.Context) (release func(), err error) {
 		q.activeHolds--
 		q.mu.Unlock()
 	})
-	barrier := &request{ctx: ctx, Write: Write{Local: true, Plan: func(*Plan) error { return nil }}, ignoresHold: true}
+	barrier := &request{ctx: ctx, Local: true, Plan: func(*Plan) error { return nil }, ignoresHold: true}
 	if _, err := q.commit(barrier); err != nil {
 		release()
 		return nil, err

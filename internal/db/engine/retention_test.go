@@ -81,10 +81,10 @@ func TestAPassThatSkimsTakesNothingThatTheRulesKeep(t *testing.T) {
 			return writeDays(tx, rand.New(rand.NewPCG(seed, 71)), now, wrongClocks)
 		}))
 		for _, rules := range []retain.Rules{
-			{Policy: retain.Policy{Within: window}},
-			{Policy: retain.Policy{Within: window, Last: 300, Hourly: 105}},
-			{Policy: retain.Policy{Within: window, Daily: 6, Yearly: 2}},
-			{Policy: retain.Policy{Within: window}, In: map[string]retain.Policy{"/b": {Within: window + 5*time.Hour, Last: 3}}},
+			{Within: window},
+			{Within: window, Last: 300, Hourly: 105},
+			{Within: window, Daily: 6, Yearly: 2},
+			{Within: window, In: map[string]retain.Policy{"/b": {Within: window + 5*time.Hour, Last: 3}}},
 		} {
 			skimmed, whole, read := forgottenRevisions(t, e, rules)
 			more := slices.DeleteFunc(slices.Clone(skimmed), func(id int64) bool { return slices.Contains(whole, id) })

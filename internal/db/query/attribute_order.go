@@ -38,7 +38,7 @@ func (k *attributeWindows) read(s *Search, window *sorter) error {
 	isWanted := func(entity int64) bool { return !s.sieve.rejects(entity) }
 	return values.eachUnlisted(valuekey.Set{k.keys}, isWanted, func(entity int64, value dust.Value) {
 		if key := tree.ValueKey(value); k.keys.Contains(key) {
-			window.add(candidate{position: position{key: key, entity: entity}})
+			window.add(candidate{key: key, entity: entity})
 		}
 	})
 }

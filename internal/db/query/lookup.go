@@ -23,7 +23,7 @@ func (l *lookup) next(s *Search) (*candidate, error) {
 		l.pass, l.positioned = s.newSorter(), 0
 	}
 	if l.pass != nil && l.positioned < len(l.entities) {
-		c := candidate{position: position{entity: l.entities[l.positioned]}}
+		c := candidate{entity: l.entities[l.positioned]}
 		l.positioned++
 		isBeneath, err := s.locate(&c)
 		if err != nil {

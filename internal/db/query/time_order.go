@@ -31,7 +31,7 @@ func (w *timeWindows) read(s *Search, window *sorter) error {
 	}
 	add := func(n *catalog.Node) error {
 		modified, err := s.modifiedOf(n, new(details))
-		window.add(candidate{position: position{key: valuekey.OfTime(modified), entity: n.Entity}})
+		window.add(candidate{key: valuekey.OfTime(modified), entity: n.Entity})
 		return err
 	}
 	for n := range s.tree.editedNodes() {

@@ -229,7 +229,7 @@ func TestAPolicyForAPathOverridesTheGeneralOne(t *testing.T) {
 		h.imports(ago, "a", "/a/home")
 		h.imports(ago, "b", "/ab")
 	}
-	general := retain.Rules{Policy: retain.Policy{Last: 2}}
+	general := retain.Rules{Last: 2}
 	short, long := general, general
 	short.In = map[string]retain.Policy{"/a": {Last: 1}}
 	long.In = map[string]retain.Policy{"/": {Last: 1}, "/a": {Last: 3}}

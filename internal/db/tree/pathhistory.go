@@ -25,7 +25,7 @@ type PathHistory []PathVersion
 
 // Top returns the history of a directory's own place, wherever that was.
 func Top(directory int64) PathHistory {
-	return PathHistory{{Node: catalog.Node{Entity: directory}, Until: catalog.LatestRevision}}
+	return PathHistory{{Entity: directory, Until: catalog.LatestRevision}}
 }
 
 // Child returns the history of the path with one more name. If newest is not zero, the result has at most so many of the

@@ -163,7 +163,7 @@ type RunRow struct {
 func RunRows(v *catalog.View) (rows []RunRow, err error) {
 	var bad error
 	err = v.AttributeRows(catalog.Root, runPrefix, func(a *catalog.AttributeRow) bool {
-		row := RunRow{AnnotationID: catalog.AnnotationID{Name: a.Name, Revision: a.Revision}}
+		row := RunRow{Name: a.Name, Revision: a.Revision}
 		row.RunInfo, bad = ParseRunInfo(a.Value)
 		rows = append(rows, row)
 		return bad == nil

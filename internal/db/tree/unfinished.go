@@ -124,7 +124,7 @@ func currentRuns(v *catalog.View, isWanted func(*catalog.AttributeRow) bool) (ro
 	var bad error
 	err := v.Annotations(runPrefix, func(a *catalog.AttributeRow) bool {
 		if isWanted(a) {
-			row := RunRow{AnnotationID: catalog.AnnotationID{Name: a.Name, Revision: a.Revision}}
+			row := RunRow{Name: a.Name, Revision: a.Revision}
 			row.RunInfo, bad = ParseRunInfo(a.Value)
 			rows = append(rows, row)
 		}

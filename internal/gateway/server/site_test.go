@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -102,7 +103,7 @@ func TestNoAnswerNamesWhatIsAboveTheRoot(t *testing.T) {
 		} {
 			more := header
 			if request[3] != "" {
-				more = append(more[:len(more):len(more)], request[3], "*")
+				more = append(slices.Clip(more), request[3], "*")
 			}
 			if i >= 3 && request[0] == "PUT" {
 				continue // it would make the root

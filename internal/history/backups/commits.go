@@ -100,7 +100,7 @@ func commitOf(db *stardust.DB, t *stardust.Commit) (*Commit, error) {
 	}
 	if s.RunInfo.ID == "" || endsRepair {
 		sum := sha256.Sum256(fmt.Appendf(nil, "%d %d", t.ID, t.Time.UnixNano()))
-		s.RunInfo = tree.RunInfo{ID: fmt.Sprintf("%.8x", sum), Finished: true, Stepwise: true, RunCounts: tree.RunCounts{Commits: 1}}
+		s.RunInfo = tree.RunInfo{ID: fmt.Sprintf("%.8x", sum), Finished: true, Stepwise: true, Commits: 1}
 		s.IsMinor = endsRepair || !edits
 		return s, nil
 	}

@@ -239,7 +239,7 @@ func (s *commitStep) openConflicts(c *change) {
 		clash.Name, clash.Reason, clash.Kind = name, reason, KindAttribute
 		s.openConflict(c, &openConflict{Conflict: clash, other: kept})
 	}
-	conflict := &openConflict{Conflict: Conflict{Name: name, Reason: reason, Kind: c.conflict}, kept: kept, other: other}
+	conflict := &openConflict{Name: name, Reason: reason, Kind: c.conflict, kept: kept, other: other}
 	switch {
 	case c.conflict == KindRemoval:
 		conflict.kept, conflict.other = 0, cmp.Or(other, kept)

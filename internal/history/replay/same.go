@@ -237,9 +237,9 @@ func (s *commitStep) removalConflict(c *change) *openConflict {
 	}
 	name := s.PathOf(s.before, c.before.Entity)
 	if c.partlyRemoved {
-		return &openConflict{Conflict: Conflict{Name: name, Reason: ReasonPartlyRemoved}}
+		return &openConflict{Name: name, Reason: ReasonPartlyRemoved}
 	}
-	return &openConflict{Conflict: Conflict{Name: name, Kind: KindRemoval}, other: c.now.Entity}
+	return &openConflict{Name: name, Kind: KindRemoval, other: c.now.Entity}
 }
 
 // reportVacancies reports the removal of each waiting node whose heir has come without taking that node over. An heir

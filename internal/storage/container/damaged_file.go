@@ -66,7 +66,7 @@ func lockDamagedFile(path string, replaces bool) (_ *DamagedFile, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", path, errors.Join(err, lock.release()))
 	}
-	w := &DamagedFile{pageImage: pageImage{c: &Container{path: resolved, readOnly: true, disk: &disk{file: f, zeroesBadSectors: true, lockFile: lock}}}}
+	w := &DamagedFile{c: &Container{path: resolved, readOnly: true, disk: &disk{file: f, zeroesBadSectors: true, lockFile: lock}}}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, w.Close())

@@ -45,12 +45,12 @@ func send(ctx context.Context, call, input reflect.Value) error {
 		return stack.Initialize.Add(middleware.InitializeMiddlewareFunc("KeepHost", keepHost), middleware.Before)
 	})
 	results := call.Call([]reflect.Value{reflect.ValueOf(ctx), input, reflect.ValueOf(unvalidated)})
-	if err, failed := results[1].Interface().(error); failed {
+	if err, failed := reflect.TypeAssert[error](results[1]); failed {
 		return err
 	}
 	for _, field := range results[0].Elem().Fields() {
 		if field.CanInterface() {
-			if body, ok := field.Interface().(io.Closer); ok {
+			if body, ok := reflect.TypeAssert[io.Closer](field); ok {
 				_ = body.Close() // closing a reader loses nothing
 			}
 		}

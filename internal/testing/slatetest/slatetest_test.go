@@ -43,8 +43,8 @@ func manifestV2() *slateformat.Manifest {
 			SortedRuns:      []slateformat.SortedRun{{ID: 3, SSTs: []slateformat.SSTView{view(3, sst(2))}}, {ID: 1}},
 		},
 		Segments: []slateformat.Segment{
-			{Prefix: []byte("2026-12-01"), Tree: slateformat.Tree{L0: []slateformat.SSTView{view(4, sst(3))}}},
-			{Prefix: []byte{0xff, 0}, Tree: slateformat.Tree{SortedRuns: []slateformat.SortedRun{{ID: 8, SSTs: []slateformat.SSTView{view(5, sst(4))}}}}},
+			{Prefix: []byte("2026-12-01"), L0: []slateformat.SSTView{view(4, sst(3))}},
+			{Prefix: []byte{0xff, 0}, SortedRuns: []slateformat.SortedRun{{ID: 8, SSTs: []slateformat.SSTView{view(5, sst(4))}}}},
 		},
 		ExternalDBs: []slateformat.ExternalDB{
 			{Path: "parent", SourceCheckpointID: uuid.UUID{1}, FinalCheckpointID: uuid.UUID{2}, SSTIDs: []ulid.ULID{{3}, {4}}},

@@ -36,7 +36,7 @@ func (s *fullSource) WriteContent(_ *Node, to io.Writer) error {
 
 func TestAFullDiskEndsAnExport(t *testing.T) {
 	from := new(fullSource)
-	report, err := Export(t.Context(), from, 0, t.TempDir(), Options{Options: transfer.Options{Workers: 1}})
+	report, err := Export(t.Context(), from, 0, t.TempDir(), Options{Workers: 1})
 	if !errors.Is(err, syscall.ENOSPC) || from.tried != 2 {
 		t.Errorf("got %v after %d files, want a full disk after 2", err, from.tried)
 	}

@@ -170,7 +170,7 @@ func TestNoNameIsLinkedToAFileThatCouldNotBeWritten(t *testing.T) {
 	to := t.TempDir()
 	writeFile(t, filepath.Join(to, "a"), "stale")
 	writeFile(t, filepath.Join(to, "b"), "right") // the last good copy
-	told(t, from, to, Options{Options: transfer.Options{Workers: 1}, Replace: true, Preserve: transfer.Preserve{HardLinks: true}})
+	told(t, from, to, Options{Workers: 1, Replace: true, Preserve: transfer.Preserve{HardLinks: true}})
 	for name, want := range map[string]string{"a": "stale", "b": "right", "c": "right"} {
 		if got, err := os.ReadFile(filepath.Join(to, name)); string(got) != want {
 			t.Errorf("%s holds %q, %v; want %q", name, got, err, want)

@@ -51,7 +51,7 @@ func TestAnExportRemovesNothingFromAnotherFileSystem(t *testing.T) {
 			writeFile(t, filepath.Join(at, "film"), "local")
 		}
 		writeFile(t, filepath.Join(to, "extra/stray"), "local")
-		o := Options{Options: transfer.Options{Workers: 1}, Delete: true}
+		o := Options{Workers: 1, Delete: true}
 		if report, err := Export(t.Context(), treeOf("file/", "known/"), 0, to, o); err != nil || report.Removed != 1 || report.Skipped != 3 || report.Failed != 0 {
 			t.Errorf("%+v, %v", report, err)
 		}
@@ -67,7 +67,7 @@ func TestKeyFilesAreNeitherRemovedNorOverwritten(t *testing.T) {
 		to := t.TempDir()
 		mustAll(t, os.Mkdir(filepath.Join(to, "keys"), 0o777), os.Symlink("keys", filepath.Join(to, "link")))
 		writeFile(t, filepath.Join(to, "keys/key"), "local")
-		told(t, from, to, Options{Options: transfer.Options{Workers: 1}, DeleteExcluded: true, Protected: []string{filepath.Join(to, "link/key")}})
+		told(t, from, to, Options{Workers: 1, DeleteExcluded: true, Protected: []string{filepath.Join(to, "link/key")}})
 		wantLocal(t, to, "link/key")
 	}
 }
@@ -79,7 +79,7 @@ func TestALinkToADirectoryGivesWayOnlyToDelete(t *testing.T) {
 		mustAll(t, os.Symlink(disk, link))
 		writeFile(t, filepath.Join(disk, "a"), "local")
 		for _, deleting := range []bool{false, true} {
-			report, err := Export(t.Context(), from, 0, to, Options{Options: transfer.Options{Workers: 1}, Replace: true, Delete: deleting})
+			report, err := Export(t.Context(), from, 0, to, Options{Workers: 1, Replace: true, Delete: deleting})
 			if _, gone := os.Readlink(link); err != nil || (gone != nil) != deleting || (report.Failed == 0) != deleting {
 				t.Errorf("Delete %v: %+v, %v; the link: %v", deleting, report, err, gone)
 			}

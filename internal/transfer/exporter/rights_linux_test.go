@@ -38,7 +38,7 @@ func home(directory attributes.File) *listSource {
 func TestAnExportFinishesTheDirectoriesOfOneThatWasKilled(t *testing.T) {
 	source := home(attributes.File{HasMode: true, Mode: 0o1775, Xattrs: map[string][]byte{"user.a": []byte("b")}})
 	whole, killed := filepath.Join(t.TempDir(), "out"), filepath.Join(t.TempDir(), "out")
-	options := Options{Options: transfer.Options{Workers: 1}, Preserve: transfer.PreserveAll()}
+	options := Options{Workers: 1, Preserve: transfer.PreserveAll()}
 	watching := options
 	watching.Change = func(c transfer.Change) {
 		if !c.Directory { // this is what a kill would leave
@@ -63,7 +63,7 @@ func TestReplacingMetadataRemovesAccessThatWasGrantedLater(t *testing.T) {
 	later := aclOf(t, "user::rw-,user:5555:r--,group::r--,mask::r--,other::---")
 	for _, preserve := range []transfer.Preserve{{}, transfer.PreserveAll()} {
 		source, out := home(attributes.File{HasMode: true, Mode: 0o750}), t.TempDir()
-		options := Options{Options: transfer.Options{Workers: 1}, Preserve: preserve, Replace: true, ReplaceMetadata: true}
+		options := Options{Workers: 1, Preserve: preserve, Replace: true, ReplaceMetadata: true}
 		source.add("d/changed", true, "old", attributes.File{HasMode: true, Mode: 0o640})
 		source.add("d/removed", true, "old", attributes.File{HasMode: true, Mode: 0o640})
 		source.add("d/setuid", true, "old", attributes.File{HasMode: true, Mode: 0o640})

@@ -93,7 +93,7 @@ func TestWhatTookThePlaceOfAFileIsNotWaitedFor(t *testing.T) {
 				go func() {
 					defer close(done)
 					report, err = Import(t.Context(), to, from, 0, Options{
-						Options: transfer.Options{Workers: 1}, Only: []string{"top/place"}, Now: time.Now,
+						Workers: 1, Only: []string{"top/place"}, Now: time.Now,
 					})
 				}()
 				select {

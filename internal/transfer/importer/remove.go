@@ -26,7 +26,7 @@ func (im *importer) noteVanished(at *pendingDirectory, child Child) {
 // newVanishedNode returns the vanishedNode for a child to be removed from a directory.
 func newVanishedNode(directory int64, path string, child *Child) vanishedNode {
 	return vanishedNode{
-		Gone: Gone{Entity: child.Entity, Parent: directory, Name: child.Name, File: child.File},
+		Entity: child.Entity, Parent: directory, Name: child.Name, File: child.File,
 		path: transfer.Join(path, child.Name),
 	}
 }
@@ -36,7 +36,7 @@ func newVanishedNode(directory int64, path string, child *Child) vanishedNode {
 func (im *importer) removeVanished(ctx context.Context) error {
 	for _, item := range im.blocked {
 		var beneath []vanishedNode
-		top := vanishedNode{Gone: Gone{Entity: item.inTheWay}, path: item.path}
+		top := vanishedNode{Entity: item.inTheWay, path: item.path}
 		if err := im.appendChildren(ctx, &top, &beneath); err != nil {
 			return err
 		}

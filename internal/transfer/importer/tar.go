@@ -40,10 +40,8 @@ type TarOptions struct {
 // what was committed stays.
 func ReadTar(ctx context.Context, to Target, from io.Reader, into int64, options TarOptions) (*transfer.Report, error) {
 	t := &tarImport{
-		importer: importer{
-			Collector: transfer.NewCollector(options.Options), o: Options{Preserve: options.Preserve}, to: localTarget{to}, into: into,
-			incomplete: make(map[string]bool), left: make(map[string]bool),
-		},
+		Collector: transfer.NewCollector(options.Options), o: Options{Preserve: options.Preserve}, to: localTarget{to}, into: into,
+		incomplete: make(map[string]bool), left: make(map[string]bool),
 		directories: map[string]*Directory{".": {Entity: into}},
 		named:       make(map[string]bool),
 		targets:     make(map[string]bool),

@@ -23,7 +23,7 @@ func PartSize(ctx context.Context, remote objectstore.Store, object objectstore.
 	_, prefix := bucket.S3Location()
 	answer, err := bucket.ForwardS3(call, &objectstore.S3Request{
 		Op: storeop.Head, Method: "HEAD", Key: objectstore.Path(prefix) + object.Path, Query: "partNumber=" + strconv.FormatInt(number, 10),
-		S3Verbatim: objectstore.S3Verbatim{Header: map[string][]string{"If-Match": {`"` + object.ETag + `"`}}},
+		Header: map[string][]string{"If-Match": {`"` + object.ETag + `"`}},
 	})
 	switch {
 	case errors.Is(err, objectstore.ErrPrecondition):

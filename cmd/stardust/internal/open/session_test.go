@@ -24,7 +24,7 @@ func TestAReadOnlyFileGetsNoAdviceForProgrammers(t *testing.T) {
 }
 
 func TestAWriteOnAFullDiskNamesTheDatabase(t *testing.T) {
-	e := &Opener{Terminal: ui.Terminal{Err: io.Discard, Now: time.Now}}
+	e := &Opener{Err: io.Discard, Now: time.Now}
 	err := e.Write(t.Context(), filepath.Join(t.TempDir(), "my.stardust"), true, func(*Session) error {
 		return &stardust.Error{Status: stardust.StatusIO, Code: stardust.CodeNoSpace, Err: syscall.ENOSPC}
 	})
