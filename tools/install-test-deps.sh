@@ -8,7 +8,7 @@
 #     Blob Storage, what compiles the TypeScript client, Jest, Express and eslint, by npm ci (package-lock.json)
 #   - Debian's awscli, s3cmd, flatbuffers-compiler, litmus, rclone, cadaver, davfs2, nginx, restic and
 #     chromium; for the mount fuse3, sqlite3, git, vim and rsync; and for the C library gcc,
-#     g++, clang with its sanitizers, valgrind, pkg-config and python3 with pip, where apt-get works
+#     g++, clang with its sanitizers, valgrind, pkg-config and python3, where apt-get works
 #   - Debian's acl, attr, exfatprogs and exfat-fuse, for restores, and curl, for the tutorials
 #   - Debian's btrfs-progs and xfsprogs, for full volumes, and runsc, which is gVisor
 #   - Debian's strace, which counts flushes, umoci, which unpacks images, shellcheck, and systemd for the check of the unit in deploy/
@@ -88,7 +88,6 @@ packages() {
 	ls /usr/lib/llvm-22/lib/clang/*/lib/*/libclang_rt.asan* >/dev/null 2>&1 || missing="$missing libclang-rt-22-dev"
 	[ -x /usr/bin/pkg-config ] || missing="$missing pkg-config"
 	[ -x /usr/bin/python3 ] || missing="$missing python3"
-	[ -x /usr/bin/pip3 ] || missing="$missing python3-pip"
 	command -v shellcheck >/dev/null || missing="$missing shellcheck"
 	command -v systemd-analyze >/dev/null || missing="$missing systemd"
 	[ -x /usr/bin/valgrind ] || missing="$missing valgrind libc6-dbg"

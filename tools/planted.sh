@@ -19,6 +19,6 @@ plant ./apitest TestTheSeriesCatchPlantedBugs/a_series_of_puts_lasts_while_its_p
 plant ./cmd/stardust TestTheDoorsCatchPlantedBugs/deleting_a_version_erases_it
 plant ./bucketdb TestSimulationsCatchPlantedBugs/a_lost_race_counts_as_won
 plant ./apitest/programs TestAMissedInvalidationIsCaught/a_changed_node
-plant ./apitest/programs TestPlantedBugsOfRepeatedQueriesAreCaught/a_forget_names_no_node
+plant ./apitest/programs TestPlantedBugsOfRepeatedQueriesAreCaught/a_time_is_never_replaced
 plant ./apitest/programs TestPlantedAnomaliesAreCaught/a_write_skew
 plant ./apitest/programs TestPlantedAnomaliesAreCaught/a_phantom

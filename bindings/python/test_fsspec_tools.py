@@ -137,6 +137,7 @@ def test_a_finally_of_pandas_stores_no_part_of_a_file(fs, monkeypatch):
     fs.pipe("f", b"old")
     monkeypatch.setattr(pyarrow.parquet, "write_table", fail)
     monkeypatch.setattr(pandas.io.parquet, "is_fsspec_url", lambda _: False)  # so pandas opens the file itself
+    monkeypatch.setattr(pandas.io.parquet, "is_url", lambda _: True)
     with pytest.raises(KeyError):
         pandas.DataFrame({"a": [1]}).to_parquet("stardust://f::./db")
     assert fs.cat("f") == b"old"

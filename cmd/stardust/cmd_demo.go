@@ -6,7 +6,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/demo"
-	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
 

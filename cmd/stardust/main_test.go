@@ -14,8 +14,6 @@ import (
 	"filippo.io/age"
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
-	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 

@@ -34,8 +34,9 @@ def has_reached_a_library(error: BaseException) -> bool:
     frame: FrameType | None = caller()
     if _instruction(caller()) == "WITH_EXCEPT_START":  # an __exit__ in C, as of pyarrow's streams, has no frame
         return True
-    while frame and str(frame.f_globals.get("__name__")).startswith(_LIBRARIES):
-        if frame is handler or frame.f_code.co_name == "__exit__" and _has_in_locals(frame, error):
+    while frame and (module := str(frame.f_globals.get("__name__"))).startswith((*_LIBRARIES, "contextlib")):
+        is_exiting = frame is handler or frame.f_code.co_name == "__exit__" and _has_in_locals(frame, error)
+        if is_exiting and module != "contextlib":  # fsspec closes through an ExitStack, which holds any handled exception
             return True
         frame = frame.f_back
     return False

@@ -64,16 +64,6 @@ func node() (string, error) {
 	return path, nil
 }
 
-// pip finds a Python that has pip.
-func pip() (path string, err error) {
-	for _, path = range []string{"/usr/bin/python3", "python3"} {
-		if _, err = output(path, "-m", "pip", "--version"); err == nil {
-			break
-		}
-	}
-	return path, err
-}
-
 // present finds a program without running it: litmus takes a server, and cadaver
 // tells its version as a failure.
 func present(name string) func() (string, error) {

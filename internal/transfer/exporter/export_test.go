@@ -6,8 +6,6 @@ import (
 	"iter"
 	"syscall"
 	"testing"
-
-	"github.com/stardustdb/stardust/internal/transfer"
 )
 
 // fullSource has three files. The disk fills up while the second is written.

@@ -10,7 +10,6 @@ import (
 
 	"github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/internal/testing/need"
-	"github.com/stardustdb/stardust/internal/transfer"
 )
 
 func mustAll(t *testing.T, errs ...error) {
