@@ -19,6 +19,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/collect"
 	"github.com/stardustdb/stardust/internal/base/status"
+	"github.com/stardustdb/stardust/internal/base/system"
 	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/storage/chunk"
 	"github.com/stardustdb/stardust/internal/testing/kit"
@@ -147,7 +148,7 @@ func TestATreeIsReadByPacks(t *testing.T) {
 func TestARestoreDownloadsNoPackTwice(t *testing.T) {
 	need.SlowUnderWine(t)
 	need.NoRace(t)
-	const count, nights = 1200, 8
+	const count, nights = 1200, 12
 	store, origin, files := &packBytes{Store: newStore()}, newDB(t), smallFiles(count, 2000)
 	names := slices.Sorted(maps.Keys(files))
 	for night := range nights {
@@ -161,14 +162,21 @@ func TestARestoreDownloadsNoPackTwice(t *testing.T) {
 	}
 	must(t, errOf(Push(t.Context(), origin, store, nil)))
 	var stored int64
-	for _, pack := range pathsUnder(t, store, bucket.PackPrefix) {
+	packs := pathsUnder(t, store, bucket.PackPrefix)
+	for _, pack := range packs {
 		stored += int64(len((&badBucket{t: t, plain: store}).read(pack)))
 	}
-	tree := lazyReader(t, cloneKeeping(t, store, KeepRead), store)
+	path := cloneKeeping(t, store, KeepRead)
+	tree := lazyReader(t, path, store)
 	store.bytes.Store(0)
+	store.packs.Store(0)
 	mustRestore(t, tree, need.FastDir(t), nil, files)
 	if got := store.bytes.Load(); got > stored*11/10 {
 		t.Errorf("the restore took %d bytes from packs of %d", got, stored)
+	}
+	free, _ := system.FreeSpace(filepath.Dir(path))
+	if got := store.packs.Load(); got > int64(len(packs)) && free > 1<<30 { // a small disk gets no copies of packs
+		t.Errorf("the restore took %d requests for %d packs", got, len(packs))
 	}
 }
 

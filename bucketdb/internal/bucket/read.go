@@ -28,6 +28,7 @@ type PackRead struct {
 	Chunks      []bucketformat.Chunk // ascending by offset in the pack
 	BatchNumber int64                // the batch that introduced the pack, or zero if unknown
 	Data        []byte               // the pack's bytes, if they were already read with their batch
+	Copy        io.ReaderAt          // a local copy of the pack, or nil. What it fails to deliver is read from the bucket.
 }
 
 // PackReads is a list of ranged GETs that together read a set of chunks.
@@ -139,6 +140,9 @@ func (b *Bucket) prefetchEmbeddedPacks(ctx context.Context, all PackReads) error
 // Read performs one ranged GET and passes each chunk to onChunk. It removes delivered chunks from r, so after an
 // error r can be read again for the remaining chunks.
 func (b *Bucket) Read(ctx context.Context, r *PackRead, compressor *bucketformat.Compressor, onChunk ChunkFunc) error {
+	if r.Copy != nil && b.readChunks(r, io.NewSectionReader(r.Copy, r.Chunks[0].Offset, r.Bytes()), compressor, onChunk) == nil {
+		return nil
+	}
 	if int64(len(r.Data)) == r.Pack.Size {
 		err := b.readChunks(r, bytes.NewReader(r.Data[r.Chunks[0].Offset:]), compressor, onChunk)
 		if !errors.Is(err, damage.Err) {

@@ -104,14 +104,23 @@ func (s nearbySource) HintReads(ctx context.Context, chunks []replica.ChunkRef) 
 	}
 }
 
-// ReadAll implements payload.BulkUpstream. It leaves the chunks that are nearby to single reads, which need no request.
-func (s nearbySource) ReadAll(ctx context.Context, requests []*payload.ChunkRequest) {
+// BeginJob implements payload.BulkUpstream.
+func (s nearbySource) BeginJob() payload.BulkJob { return nearbyJob{s.chunkSource.BeginJob(), s} }
+
+// nearbyJob is a job that downloads only the chunks that are not nearby.
+type nearbyJob struct {
+	payload.BulkJob
+	source nearbySource
+}
+
+// ReadAll implements payload.BulkJob. It leaves the chunks that are nearby to single reads, which need no request.
+func (j nearbyJob) ReadAll(ctx context.Context, requests []*payload.ChunkRequest) {
 	chunks := make([]*catalog.Chunk, len(requests))
 	for i, r := range requests {
 		chunks[i] = &r.Chunk
 	}
 	isNearby := make(map[int64]bool)
-	s.search(ctx, chunks, func(_ *replica.DB, found *catalog.Chunk) bool {
+	j.source.search(ctx, chunks, func(_ *replica.DB, found *catalog.Chunk) bool {
 		isNearby[found.ID] = true
 		return true
 	})
@@ -123,5 +132,5 @@ func (s nearbySource) ReadAll(ctx context.Context, requests []*payload.ChunkRequ
 			rest = append(rest, r)
 		}
 	}
-	s.chunkSource.ReadAll(ctx, rest)
+	j.BulkJob.ReadAll(ctx, rest)
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"io"
+	"maps"
 	"slices"
 	"sync"
 
@@ -43,8 +44,18 @@ const (
 type BulkUpstream interface {
 	// PrefersBulkReads reports whether this database benefits from bulk reads.
 	PrefersBulkReads() bool
+	// BeginJob returns the reader for one PrefetchPlan.
+	BeginJob() BulkJob
+}
+
+// BulkJob fetches the windows of one PrefetchPlan. Expect and ReadAll may be called concurrently.
+type BulkJob interface {
+	// Expect announces chunks that later calls of ReadAll will probably ask for.
+	Expect(chunks []catalog.Chunk)
 	// ReadAll fetches distinct chunks, which are listed as they are needed, in any order. It returns once it has called [ChunkRequest.Deliver] on each chunk.
 	ReadAll(ctx context.Context, chunks []*ChunkRequest)
+	// Close frees what the job has kept for later calls.
+	Close()
 }
 
 // ChunkRequest is a PrefetchPlan's request to the upstream for one chunk.
@@ -66,7 +77,7 @@ func (w *ChunkRequest) Deliver(data []byte, err error) {
 // PrefetchPlan prefetches the content of a sequence of reads from the upstream. All methods may be called concurrently.
 type PrefetchPlan struct {
 	store    *Store
-	upstream BulkUpstream
+	upstream BulkJob
 	ctx      context.Context //nolint:containedctx // the context of the background fetches; Close cancels it
 	stop     context.CancelFunc
 	work     sync.WaitGroup
@@ -114,7 +125,7 @@ func (s *Store) NewPrefetchPlan(ctx context.Context) *PrefetchPlan {
 	if upstream == nil {
 		return nil
 	}
-	p := &PrefetchPlan{store: s, upstream: upstream, writtenChunks: make(map[int64]localCopy)}
+	p := &PrefetchPlan{store: s, upstream: upstream.BeginJob(), writtenChunks: make(map[int64]localCopy)}
 	p.changed.L = &p.mu
 	p.ctx, p.stop = context.WithCancel(ctx)
 	p.work.Go(p.run)
@@ -130,11 +141,19 @@ func (p *PrefetchPlan) Close() {
 	if p != nil {
 		p.stop()
 		p.work.Wait()
+		p.upstream.Close()
 	}
 }
 
 // Add appends reads to the plan. The caller must start the reads in this order, and must release each read.
 func (p *PrefetchPlan) Add(reads []*PlannedRead) {
+	small := make(map[int64]catalog.Chunk) // the chunks of a larger payload lie together, and need no announcement
+	for _, r := range reads {
+		if r.singleChunk != nil && !r.destination.IsAlreadyWritten {
+			small[r.singleChunk.ID] = *r.singleChunk
+		}
+	}
+	p.upstream.Expect(slices.Collect(maps.Values(small)))
 	p.update(func() { p.unscheduled = append(p.unscheduled, reads) })
 }
 
