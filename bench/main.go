@@ -72,7 +72,7 @@ func run() error {
 	flag.StringVar(&b.tree, "tree", "", "the source tree to back up and mount (default: Go's own)")
 	flag.StringVar(&b.targets, "targets", "/dev/shm", "a directory in memory for the repositories and restores of backup")
 	timeout := flag.Duration("timeout", 0, "give up the cases that are not done after this long (default: never)")
-	page := flag.String("page", "", "write the tables of backup, lake, slatedb-rust, slatedb-fill, slatedb-disk-cache, slatedb-tenants or sidecar-cpu into this Markdown file, between the markers that name -only")
+	page := flag.String("page", "", "write the tables of backup, datasets, lake, slatedb-rust, slatedb-fill, slatedb-disk-cache, slatedb-tenants or sidecar-cpu into this Markdown file, between the markers that name -only")
 	profile := flag.String("cpuprofile", "", "write a CPU profile of the run to this file")
 	flag.DurationVar(&b.soakTime, "soak", 10*time.Minute, "how long each soak case runs; those run only with -only soak")
 	flag.IntVar(&b.nights, "nights", 365, "nights of each nights case; those run only with -only nights")
@@ -218,6 +218,7 @@ func cases() []benchCase {
 		{"mirror-sidecar", sidecarReads},
 		{"mirror-confirm", confirmedReadCost},
 		{"lake", lakeQueries},
+		{"datasets", datasets},
 		{"sidecar-cpu", sidecarCPU},
 		{"endpoint", endpoint},
 		{"serve", serveLoad},
