@@ -16,7 +16,7 @@ import (
 type smallCall struct {
 	line string
 	// growsWith has the dimensions in which the call is known to grow, though no faster than they do.
-	// docs/limits.md tells users of each cause.
+	// docs/reference/growth.md tells users of each cause.
 	growsWith string
 }
 

@@ -25,7 +25,7 @@ func open(t *testing.T, dir string, options *file.Options) *file.Store {
 	return s
 }
 
-// excused returns what docs/install.md says that a local store cannot do on this system.
+// excused returns what docs/reference/platforms.md says that a local store cannot do on this system.
 func excused() map[string]string {
 	tests := make(map[string]string)
 	if system.Windows {
