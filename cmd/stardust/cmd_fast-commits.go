@@ -18,7 +18,7 @@ func newFastCommitsCommand(e *env) *cobra.Command {
 		Hidden:  true,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 1 || args[1] != "on" {
-				return ui.Usagef("fast commits are always on, so the only setting is on")
+				return ui.Usagef("fast commits are always on, so the only setting is on; stardust info shows whether a file has them yet")
 			}
 			return e.Write(cmd.Context(), args[0], false, func(*open.Session) error { return nil })
 		},

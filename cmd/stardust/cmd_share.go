@@ -23,8 +23,9 @@ func newShareCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "share ACCOUNTS PATH", Short: "Create a read-only link to a file or directory", GroupID: groupTransfer,
 		Long: `Create a link that lets anyone who has it read a file or directory through a server.
-The link works until it expires, or until that file or directory is deleted. PATH must
-exist now. If another file later takes its name, the link does not show that one.
+The link works until it expires, or until that file or directory is deleted. It shows only
+what PATH is now, which this command cannot check. If another file later takes that
+name, the link does not show that one.
 
 The link shows the current state, or a fixed revision with --at, and no other version.
 Once a server has seen the link, that revision is not forgotten until the link ends.
@@ -64,6 +65,8 @@ revokes all links.`,
 			return people.Revoke()
 		case *revoke:
 			return revokeLink(people, args[1])
+		case args[1] == "":
+			return ui.Usagef("PATH is empty; to share the whole database, write /")
 		case life <= 0 || link.At < 0:
 			return ui.Usagef("--expires and --at cannot be negative")
 		}

@@ -27,7 +27,10 @@ func newTokenAddCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "add ACCOUNTS NAME", Short: "Create a token and print it", Args: requireArguments(2, 2),
 		Example: `  stardust token add accounts backup --root /backups`,
-		RunE: func(_ *cobra.Command, args []string) error {
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := f.check(cmd); err != nil {
+				return err
+			}
 			people, err := accounts.Open(args[0], true)
 			if err != nil {
 				return err

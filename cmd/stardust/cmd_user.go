@@ -39,6 +39,14 @@ func (f *grantFlags) addFlags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.root, "root", "", "restrict access to this directory, such as /team")
 }
 
+// check refuses an empty --root, which usually comes from a variable that is not set.
+func (f *grantFlags) check(cmd *cobra.Command) error {
+	if f.root == "" && cmd.Flags().Changed("root") {
+		return ui.Usagef("--root is empty; to grant the whole database, write /")
+	}
+	return nil
+}
+
 func printGrant(e *env, name string, write bool, root, more string) {
 	e.Printf("%-20s %-10s /%s%s\n", name, describeAccess(write), root, more)
 }
@@ -61,6 +69,9 @@ and --root / lift them.`,
   stardust user add accounts guest --read-only --root /public <password-file`,
 		Args: requireArguments(2, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := f.check(cmd); err != nil {
+				return err
+			}
 			people, err := accounts.Open(args[0], true)
 			if err != nil {
 				return err

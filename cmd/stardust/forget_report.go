@@ -44,7 +44,7 @@ func (f *forgetCommand) reportRest(e *env, report *stardust.PurgeReport) error {
 	}
 	for _, pile := range report.Piles {
 		e.Warn("%d imports into %s cannot expire, since each came from another path, disk or host. "+
-			"If they are one job, add --series NAME to its import, which then adopts them. Otherwise tag those that you want to keep, or let them expire with: %s",
+			"If they are one job that has no name yet, add --series NAME to its import, which then adopts them. Otherwise tag those that you want to keep, or let them expire with: %s",
 			pile.Series, ui.Quote(pile.Destination), f.commandLineWith("--end-series", idsOfSingleRuns(report.Series, pile.Destination)...))
 	}
 	switch {

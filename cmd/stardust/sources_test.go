@@ -112,6 +112,25 @@ func TestEachRecurringSourceKeepsItsBackups(t *testing.T) {
 			w.do("forget", "--keep-last", "1")
 			w.keeps("/f", "thesis", "8")
 		},
+		"machines that share a name keep their own backups": func(w *world) {
+			for n := range 6 {
+				for _, host := range []string{"laptop", "server"}[n/3:] {
+					w.do("import", w.refill(host, files{"f": fmt.Sprint(n)}), "/"+host, "--host", host, "--series", "home")
+				}
+				w.do("forget", "--keep-last", "2")
+			}
+			w.keeps("/laptop/f", "1", "2")
+		},
+		"a new machine's name leaves a retired machine's pile alone": func(w *world) {
+			want := []string{}
+			for n := range 8 {
+				want = append(want, fmt.Sprint(n))
+				w.do("import", w.refill(fmt.Sprint("snapshot-", n), files{"f": fmt.Sprint(n)}), "--host", "retired")
+			}
+			w.do("import", w.refill("snapshot-8", files{"f": "8"}), "--series", "home")
+			w.says(1, w.forgetWith("--keep-last", "1"), "--end-series")
+			w.keeps("/f", append(want, "8")...)
+		},
 		"cards that only add files are no pile": func(w *world) {
 			for n := range 9 {
 				w.do("import", w.refill(fmt.Sprint("card-", n), files{fmt.Sprint(n, ".jpg"): fmt.Sprint(n)}))

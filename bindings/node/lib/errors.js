@@ -56,7 +56,7 @@ function copyOf({ status, reason, operation, message }) {
  */
 const SYSTEM_CODES = {
   name_taken: "EEXIST", other_kind: "EEXIST", is_a_directory: "EISDIR", not_a_directory: "ENOTDIR",
-  not_empty: "ENOTEMPTY", no_space: "ENOSPC", read_only: "EROFS",
+  not_empty: "ENOTEMPTY", no_space: "ENOSPC", read_only: "EROFS", forgotten: "ESTALE",
   invalid_argument: "EINVAL", not_found: "ENOENT", conflict: "EBUSY", unavailable: "ENOTSUP",
   closed: "EBADF", out_of_memory: "ENOMEM", canceled: "ECANCELED",
 };

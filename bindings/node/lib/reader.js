@@ -234,7 +234,7 @@ class Reader extends Owner {
       await this.stat(path);
       return true;
     } catch (error) {
-      if (!(error instanceof StardustError) || error.reason === "forgotten" || error.report) throw error;
+      if (!(error instanceof StardustError) || error.report) throw error;
       if (["ENOENT", "ENOTDIR"].includes(error.code)) return false;
       throw error;
     }

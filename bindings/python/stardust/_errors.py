@@ -139,6 +139,8 @@ _BY_STATUS: dict[int, tuple[type[Error], int]] = {
 
 
 def _class_and_errno(error: CError) -> tuple[type[Error], int]:
+    if error.code == b"forgotten" and error.operation != b"as_of":
+        return Error, errno.ESTALE  # the file is not missing, and a library such as zarr would read a missing one as zeros
     by_status = _BY_STATUS.get(error.status, (Error, errno.EIO))
     return _BY_CODE.get(error.code.decode(), by_status)
 

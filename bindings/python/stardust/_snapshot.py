@@ -211,8 +211,19 @@ class Snapshot(View):
         c.snapshot_release(handle)
 
     def _in_downloaded_groups(self, paths: list[str]) -> Iterator[list[str]]:
-        """Yields the paths in groups, each once its files were downloaded together. The caller then reads them without a request."""
-        start = 0
+        """Yields the paths in groups, each once its files were downloaded together. The caller then reads them without a request.
+
+        The groups follow the order of writing, since files that were written together lie together in the bucket.
+        """
+
+        def when_written(path: str) -> tuple[int, int]:
+            try:
+                node = self.stat(path)
+            except OSError:  # the caller's read reports it
+                return 0, 0
+            return node["revision"], node["entity"]
+
+        paths, start = sorted(paths, key=when_written), 0
         while start < len(paths):
             with document(cast(Request, paths[start:start + _PREFETCHED])) as given:
                 count = self._patiently(partial(number, c.snapshot_prefetch, self._live(), given))

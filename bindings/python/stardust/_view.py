@@ -360,8 +360,8 @@ class Reader(Owner):
                         whole = posixpath.join(absolute_path(path), node["name"]) if removed else ""
                         if whole not in removed or self.exists(whole):
                             (files if node["kind"] == "file" else directories).append(node["name"])
-                except FileNotFoundError as error:
-                    if view is self or is_stale or getattr(error, "code", "") == "forgotten":
+                except FileNotFoundError:
+                    if view is self or is_stale:
                         raise
                     continue  # an erase has removed the directory from the snapshot too
                 listed = set(directories)

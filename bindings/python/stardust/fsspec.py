@@ -299,7 +299,7 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
             contents = {}
             for group in cast(Snapshot, view)._in_downloaded_groups(paths):
                 contents.update(AbstractFileSystem.cat(fixed, group, False, on_error))
-            return contents
+            return dict(sorted(contents.items()))
 
     def cat_file(self, path: str, start: int | None = None, end: int | None = None, **options: Any) -> Any:
         """Returns a file's bytes from the offset start, up to but without end."""

@@ -179,7 +179,7 @@ func (f *Fetcher) findNewLocation(ctx context.Context, tried *replica.Whereabout
 }
 
 // errForgotten means that the bucket's log does not have a chunk, usually because it was forgotten.
-var errForgotten = errors.New("the bucket has forgotten this content, or never had it; pull brings the file up to date")
+var errForgotten = errors.New("the bucket has forgotten this content, or never had it; read a later revision, for which a file may need a pull")
 
 func forgottenError() error {
 	return &status.Error{Status: status.NotFound, Code: status.CodeForgotten, Message: errForgotten.Error()}

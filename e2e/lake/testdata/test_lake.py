@@ -218,6 +218,31 @@ def test_fsspec_opens_once_and_reads_a_list_together(url):
     assert pandas.read_parquet("table.parquet", filesystem=chained).equals(table)
 
 
+def test_fsspec_reads_many_random_names_in_few_requests(url, new_machine):
+    many = {f"/many/{os.urandom(8).hex()}": os.urandom(50_000) for _ in range(600)}
+    with stardust.Database(url) as db, db.transaction() as tx:
+        for path, data in many.items():
+            tx.write_bytes(path, data)
+    new_machine()
+    line("requests")
+    assert StardustFileSystem(database=url).cat(list(many)) == many
+    assert len(downloads()) < 30
+
+
+def test_a_forgotten_file_never_looks_missing(url, new_machine):
+    past = StardustFileSystem(database=url, as_of="latest")
+    assert past.cat_file("data/0") == FILES["/data/0"]
+    new_machine()
+    for number in range(2):
+        with stardust.Database(url) as db:
+            db.write_text("/large", str(number))
+            db.forget(keep_last=1)
+    subprocess.run([os.environ["STARDUST"], "gc", url, "--keep", "0s", "--repack", "all"], check=True)
+    with pytest.raises(stardust.Error, match="forgotten") as failure:
+        past.get_mapper().get("large")
+    assert not isinstance(failure.value, FileNotFoundError)
+
+
 def test_django_stores_in_a_bucket_and_keeps_its_credentials_out_of_migrations(url):
     storage = StardustStorage(url, storage_options={"key": KEY, "secret": SECRET})
     assert storage.exists("large")

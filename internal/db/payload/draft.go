@@ -290,7 +290,7 @@ func (c *draftChunk) publish(tx *catalog.Tx, exists bool, put func(*catalog.Chun
 	case !found && (exists || c.repairsDuplicatePayload):
 		return 0, false, nil
 	case !found && !c.hasOwnRecord():
-		return 0, false, newError(ErrGone, "chunk %v was already in the file when it was uploaded, but is no longer; upload the payload again", c.digest)
+		return 0, false, newError(ErrGone, "a forget has deleted chunk %v, which this upload shares with an old file; write the content again", c.digest)
 	case !found:
 		fresh := catalog.Chunk{Digest: c.digest, Offset: c.location.Offset, Size: c.size, StoredSize: c.location.Stored}
 		err = put(&fresh)

@@ -96,16 +96,20 @@ func (d *decider) adoptPiles() {
 }
 
 // findRelated returns those runs of a pile that have a job's host or its source, since the others may be the only backups
-// of other machines. If there are none, the job changes both each time, and all are returned.
+// of other machines. If there are none, the job may change both each time, and the runs whose host has no other are returned.
 func (d *decider) findRelated(pile []int, host string, source Key, destination string) []int {
 	related := slices.DeleteFunc(slices.Clone(pile), func(index int) bool {
 		run := d.Commits[index].Run
 		return run.Host != host && run.Origins[PathKey(destination)].Source != source
 	})
-	if len(related) == 0 {
-		return slices.Clone(pile)
+	if len(related) > 0 {
+		return related
 	}
-	return related
+	runsOfHost := make(map[string]int)
+	for _, index := range pile {
+		runsOfHost[d.Commits[index].Run.Host]++
+	}
+	return slices.DeleteFunc(slices.Clone(pile), func(index int) bool { return runsOfHost[d.Commits[index].Run.Host] > 1 })
 }
 
 // setOrigin changes a copy of a commit's run.

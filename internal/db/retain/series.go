@@ -121,6 +121,10 @@ func (d *decider) keepSeries(series runsByJob) {
 		for _, scope := range sortedKeys(scopes) {
 			runs, policy := scopes[scope], d.Rules.policyOf(scope)
 			d.count(policy, runs)
+			for _, own := range d.findOtherMachines(j, runs) {
+				d.count(policy, own)
+				d.keepRecent(own, policy.Within)
+			}
 			if j.puts() && d.Replaced[j.path].Revision != 0 {
 				d.count(policy, runs[1:]) // that version may be somebody else's, and must take no run's place
 			}
@@ -133,6 +137,30 @@ func (d *decider) keepSeries(series runsByJob) {
 			}
 		}
 	}
+}
+
+// findOtherMachines returns the runs of each machine that has a named series only because it runs the same script as
+// another. Such a machine has run repeatedly, and no later run of the series has its host or its destination. Its
+// backups must stay while it is offline.
+func (d *decider) findOtherMachines(j job, runs []entry) (machines [][]entry) {
+	if j.kind != namedRuns {
+		return nil
+	}
+	type machine struct{ host, paths string }
+	byMachine := make(map[machine][]entry)
+	lastOnHost, lastInPaths := make(map[string]machine), make(map[string]machine)
+	for _, e := range runs {
+		run := d.Commits[e.index].Run
+		m := machine{run.Host, strings.Join(run.paths(), "\x00")}
+		byMachine[m], lastOnHost[m.host], lastInPaths[m.paths] = append(byMachine[m], e), m, m
+	}
+	for _, host := range sortedKeys(lastOnHost) {
+		m := lastOnHost[host]
+		if own := byMachine[m]; lastInPaths[m.paths] == m && 1 < len(own) && len(own) < len(runs) {
+			machines = append(machines, own)
+		}
+	}
+	return machines
 }
 
 // divide returns the runs of a series by scope. Only those of a named one can be in several.
