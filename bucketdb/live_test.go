@@ -738,6 +738,9 @@ func contend(t *testing.T, writers, callers int, period time.Duration, options *
 			close(s.stop)
 		}
 		sessions.Wait()
+		for _, s := range all {
+			s.live.endShortBundles()
+		}
 		c.least = slices.Min(made)
 		for meta, err := range store.List(t.Context(), &objectstore.ListOptions{Prefix: batchlog.Prefix}) {
 			if err != nil || meta.Path == "" {
