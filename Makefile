@@ -137,6 +137,8 @@ SERIAL_PACKAGES := ./cmd/libstardust ./e2e/... ./examples/... ./internal/storage
 # compute on memory of their own, and watching them took three quarters of the time.
 COMPUTING := github.com/ncruces/go-sqlite3-wasm github.com/klauspost/compress golang.org/x/crypto/argon2 github.com/stardustdb/stardust/internal/storage/chunk
 UNWATCHED := $(COMPUTING:%='-gcflags=%/...=-dwarf=false -race=false')
+# Go's allocators for small sizes would hide from the detector that such a package reuses memory, which then looks like a race.
+RACE_EXPERIMENT := nosizespecializedmalloc
 
 # Without a C compiler, which the race detector builds with, the tests run all the same.
 # "make ci" allows that only with STARDUST_WITHOUT=race.
@@ -146,7 +148,7 @@ race: ONLY := -short -run "$$($(MARKED) Concurrent | head -1)"
 race: PACKAGES := $$($(MARKED) Concurrent | tail -n +2)
 race race-all:
 	@if $(GO) run ./tools/needs race; then set -- -race -buildmode=default $(UNWATCHED); fi; \
-	  $(TEST) "$$@" $(ONLY) $(SKIP_NO_RACE) $$(GO=$(GO) tools/concurrent.sh $(PACKAGES) | grep -vxF "$$($(GO) list -e $(SERIAL_PACKAGES) $(if $(ONLY),$(PROGRAM_PACKAGES)))")
+	  GOEXPERIMENT=$(RACE_EXPERIMENT) $(TEST) "$$@" $(ONLY) $(SKIP_NO_RACE) $$(GO=$(GO) tools/concurrent.sh $(PACKAGES) | grep -vxF "$$($(GO) list -e $(SERIAL_PACKAGES) $(if $(ONLY),$(PROGRAM_PACKAGES)))")
 
 # The hardest tests once more, with encrypted files and buckets.
 encrypted:

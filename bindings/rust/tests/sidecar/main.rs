@@ -75,12 +75,16 @@ async fn answers_equal_those_of_the_sidecar() {
         store: &dyn ObjectStore,
         options: GetOptions,
     ) -> impl PartialEq + std::fmt::Debug {
+        let is_head = options.head; // object_store refuses to read its body
         match store.get_opts(&sst(), options).await {
             Ok(got) => Ok((
                 got.meta.clone(),
                 got.range.clone(),
                 got.attributes.clone(),
-                got.bytes().await.unwrap(),
+                match got.bytes().await {
+                    Err(_) if is_head => None,
+                    body => Some(body.unwrap()),
+                },
             )),
             Err(error) => Err(std::mem::discriminant(&error)),
         }
