@@ -143,6 +143,13 @@ func (d *Dir) OpenUncached(ctx context.Context, path objectstore.Path, e *Entry)
 		return nil, nil
 	}
 	name := d.Layout.Name(path, e.hasHashedName)
+	// The checksums are read first. Readers that hold one descriptor while they wait for a second could use up all.
+	readSums := sync.OnceValues(func() ([]uint32, error) { return d.ReadBlockSums(context.WithoutCancel(ctx), path, e) })
+	if d.Files.lacksBlockTable(e) {
+		if _, err := readSums(); isTemporary(err) {
+			return nil, err
+		}
+	}
 	f, err := d.Files.open(ctx, e, d.Join(name.object()))
 	if err != nil {
 		return nil, err
@@ -152,8 +159,8 @@ func (d *Dir) OpenUncached(ctx context.Context, path objectstore.Path, e *Entry)
 		sumsFile = d.Join(name.sums())
 	}
 	if f.table != nil {
-		f.table.initOnce(sumsFile, func() ([]uint32, error) { return d.ReadBlockSums(context.WithoutCancel(ctx), path, e) })
-		if errors.Is(f.table.err, stall.ErrStalled) {
+		f.table.initOnce(sumsFile, readSums)
+		if isTemporary(f.table.err) {
 			_ = d.Files.Discard(f) // the file was never read
 			return nil, f.table.err
 		}
@@ -304,7 +311,7 @@ func (d *Dir) truncateMeta(name FileName) {
 // or ErrNoChecksum if the file has no checksums or does not match e.
 func (d *Dir) ReadBlockSums(ctx context.Context, path objectstore.Path, e *Entry) ([]uint32, error) {
 	data, err := d.Files.ReadFile(ctx, d.Join(d.Layout.Name(path, e.hasHashedName).Meta()), MaxMetaSize)
-	if errors.Is(err, stall.ErrStalled) {
+	if isTemporary(err) {
 		return nil, err
 	}
 	var of objectstore.Path
@@ -318,6 +325,9 @@ func (d *Dir) ReadBlockSums(ctx context.Context, path objectstore.Path, e *Entry
 	}
 	return md.BlockSums[:BlockCount(e.Size)], nil
 }
+
+// isTemporary reports whether an error of the disk says nothing about the state of a file.
+func isTemporary(err error) bool { return errors.Is(err, stall.ErrStalled) || IsTooManyFiles(err) }
 
 var errFileTooLong = errors.New("file is too long")
 

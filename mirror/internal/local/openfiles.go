@@ -78,6 +78,13 @@ func (o *OpenFiles) takeIdle(e *Entry) *OpenFile {
 	return f
 }
 
+// lacksBlockTable reports whether opening e's file now would need its block checksums to be loaded.
+func (o *OpenFiles) lacksBlockTable(e *Entry) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.verifiesReads && o.copies[e] == nil
+}
+
 // open opens the object file of e at the full path name, and counts it as in use.
 func (o *OpenFiles) open(ctx context.Context, e *Entry, name string) (*OpenFile, error) {
 	var file vfs.File
