@@ -161,12 +161,14 @@ func TestFollowPushesALastTime(t *testing.T) {
 				}
 				return nil
 			})
-			options := FollowOptions{StopTimeout: time.Hour,
-				Progress: func(Progress) { stopAt("during a push") },
+			options := FollowOptions{
+				StopTimeout: time.Hour,
+				Progress:    func(Progress) { stopAt("during a push") },
 				Sleep: func(ctx context.Context, _ time.Duration) error {
 					stopAt("while it sleeps")
 					return ctx.Err()
-				}}
+				},
+			}
 			stopAt("before it begins")
 			if err := Follow(ctx, db, store, &options); err != nil {
 				t.Fatal(err)
@@ -223,12 +225,14 @@ func TestABucketIsBehindWhatWasCommittedDuringAPush(t *testing.T) {
 	put(t, db, "first", []byte("1"))
 	ctx, cancel := context.WithCancel(t.Context())
 	var last Status
-	options := FollowOptions{Status: func(s Status) { last = s },
+	options := FollowOptions{
+		Status:   func(s Status) { last = s },
 		Progress: func(Progress) { put(t, db, "second", []byte("2")) },
 		Sleep: func(context.Context, time.Duration) error {
 			cancel()
 			return ctx.Err()
-		}}
+		},
+	}
 	err := Follow(ctx, db, newStore(), &options)
 	if !errors.Is(err, context.Canceled) || last.Since.IsZero() || last.Local <= last.Pushed {
 		t.Errorf("%v, %+v", err, last)

@@ -58,7 +58,8 @@ func client(o Options, secrets *redact.Secrets) (_ *container.Client, err error)
 		// The caller repeats: only it knows what may be repeated.
 		Retry:           policy.RetryOptions{MaxRetries: -1},
 		PerCallPolicies: []policy.Policy{startFrom{}},
-		Telemetry:       policy.TelemetryOptions{Disabled: true}}
+		Telemetry:       policy.TelemetryOptions{Disabled: true},
+	}
 	if o.Entra && o.Credential == nil && !o.Anonymous {
 		if o.Credential, err = defaultCredential(options.Transport, secrets); err != nil {
 			return nil, err

@@ -196,7 +196,7 @@ class Transaction(Opener):
     """
 
     _prefix = "batch_"
-    revision = 0  # the committed revision; 0 if nothing changed
+    revision: int = 0  # the committed revision; 0 if nothing changed
     _is_exclusive = False
     _is_async = False  # whether stardust.aio closes the transaction, off the loop's thread
     _is_waiting = False  # whether the transaction is waiting for the write lock
@@ -337,7 +337,7 @@ class Transaction(Opener):
         """Commits now, and returns the revision. close() drops the edits instead."""
         try:
             self._before_commit()
-            self.revision: int = self._write(c.batch_commit, None)
+            self.revision = self._write(c.batch_commit, None)
         finally:
             self.close()
         return self.revision

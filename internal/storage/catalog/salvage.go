@@ -205,7 +205,8 @@ func (r *SalvagedRows) addNode(entity int64, v rawRow) {
 func (r *SalvagedRows) addVersion(v rawRow) {
 	old := Version{
 		Entity: v[0].Int, Revision: v[1].Int, Parent: v[4].Int, Name: string(v[5].Blob),
-		File: v[6].Type == btree.Int, Payload: v[6].Int, Until: v[2].Int, Removed: v[3].Int != 0}
+		File: v[6].Type == btree.Int, Payload: v[6].Int, Until: v[2].Int, Removed: v[3].Int != 0,
+	}
 	if old.checksum().sum() == v.crc() {
 		r.Versions[old.Entity] = append(r.Versions[old.Entity], old)
 	}

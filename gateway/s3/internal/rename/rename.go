@@ -32,8 +32,10 @@ type Result struct {
 // Document edits a listing, or the answer to a DeleteObjects or to a request about an upload. It leaves
 // out entries whose keys are outside the prefix. Bytes that are not XML pass unchanged.
 func Document(document []byte, names Names) Result {
-	e := xmlEditor{Names: names, encoded: bytes.Contains(document, []byte("<EncodingType>url<")),
-		Document: make([]byte, 0, len(document))}
+	e := xmlEditor{
+		Names: names, encoded: bytes.Contains(document, []byte("<EncodingType>url<")),
+		Document: make([]byte, 0, len(document)),
+	}
 	for len(document) > 0 {
 		var t token
 		t, document = nextToken(document)
