@@ -179,7 +179,7 @@ def main() -> None:
         command = json.loads(line)
         match command["op"]:
             case "prepare":
-                for name in tool.modules.split():
+                for name in tool.modules.split() + ["pandas", "pyarrow.dataset"] * (command["job"] == "column"):
                     importlib.import_module(name)
                 if isinstance(tool, DVC) and tool.project.exists() and not Path(".dvc").exists():
                     shutil.copytree(tool.project, ".", dirs_exist_ok=True)

@@ -34,19 +34,22 @@ type headline struct {
 func headlines() []headline {
 	const us, ms = 1e-6, 1e-3
 	const files, queries, rows = "µs for each file", "µs of CPU among 100,000 files", "µs for a row"
+	const bucket = "ms (requests, round trips, MB)"
+	inBuckets := []string{"s3fs", "icechunk", "DVC"}
 	sqlite, backups, slate := []string{"SQLite"}, []string{"restic", "borg", "kopia"}, []string{"SlateDB's mirror"}
 	return []headline{
 		{"Back up Go's source tree", "Go's source tree", "first backup", 1, "stardust", backups, ""},
 		{"Restore Go's source tree", "Go's source tree", "restore", 1, "stardust", backups, ""},
 		{"Write a 64 MiB file", files, "64 MiB: put", us, "Stardust", sqlite, ""},
 		{"Read a 1 KB file again", files, "1 KB: read again", us, "Stardust", sqlite, ""},
-		{"Repeated search with facets", queries, "a search page with facets, after two writes", us, "Stardust", sqlite, ""},
+		{"Search with facets", queries, "a search page with facets", us, "Stardust", sqlite, ""},
+		{"Read 200 small files from a bucket", bucket, "read 200 such files", ms, "Stardust", inBuckets, ""},
 		{"Polars query through the mirror", "ms for a query", "Polars reads the Parquet files directly", ms, "sidecar", []string{"direct"}, "bucket"},
 		{"SlateDB get, with the Rust crate", rows, "get, one caller", us, "with the crate", slate, ""},
 		{"Write a 1 KB file durably", files, "1 KB: put", us, "Stardust", sqlite, ""},
 		{"Run a small transaction", files, "1 KB: transaction", us, "Stardust", sqlite, ""},
 		{"Read a 1 KB file the first time", files, "1 KB: read, the first time", us, "Stardust", sqlite, ""},
-		{"First search with facets", queries, "a search page with facets, the first time", us, "Stardust", sqlite, ""},
+		{"Read a 100 MB file from a bucket", bucket, "read a file of 100 MB", ms, "Stardust", inBuckets, ""},
 		{"Find a rare label", queries, "files with a rare label", us, "Stardust", sqlite, ""},
 		{"SlateDB get, over HTTP", rows, "get, one caller", us, "sidecar alone", slate, ""},
 	}

@@ -21,7 +21,7 @@ if ! "$peers/restic" version 2>/dev/null | grep -qF "restic $restic "; then
 fi
 if [ ! -x "$peers/datasets/bin/dvc" ]; then
 	python3 -m venv "$peers/datasets"
-	"$peers/datasets/bin/pip" install --quiet s3fs==2027.1.0 icechunk==2.6.1 dvc==3.68.0 dvc-s3==3.3.0 pyarrow==27.0.0 ||
+	"$peers/datasets/bin/pip" install --quiet s3fs==2027.1.0 icechunk==2.6.1 dvc==3.68.0 dvc-s3==3.3.0 pyarrow==27.0.0 pandas==3.1.2 ||
 		echo "not installed: s3fs, icechunk and DVC" >&2
 fi
 # With Go's own flags, whatever the user's are: a peer must not be slowed by them.

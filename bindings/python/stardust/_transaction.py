@@ -337,7 +337,7 @@ class Transaction(Opener):
         """Commits now, and returns the revision. close() drops the edits instead."""
         try:
             self._before_commit()
-            self.revision = self._write(c.batch_commit, None)
+            self.revision = int(self._write(c.batch_commit, None))
         finally:
             self.close()
         return self.revision
