@@ -61,9 +61,12 @@ func newFollower(p *puller, last *batchlog.Batch) *follower {
 
 // catchUp applies the log's batches up to one that was the last at some moment during the call.
 func (f *follower) catchUp(ctx context.Context) error {
-	before := f.lastBatchNumber()
-	atEnd, err := batchlog.ReadToEnd(1+int(f.readAheadBatches.Load()), func(window int) (bool, error) { return f.readAndApplyBatches(ctx, window) })
-	f.readAheadBatches.Store(min(f.lastBatchNumber()-before, batchlog.ReadAhead))
+	found := 0
+	count := func(batches int) { // before the wait for rowsLock, during which this machine may add batches of its own
+		found += batches
+		f.readAheadBatches.Store(int64(min(found, batchlog.ReadAhead)))
+	}
+	atEnd, err := batchlog.ReadToEnd(1+int(f.readAheadBatches.Load()), func(window int) (bool, error) { return f.readAndApplyBatches(ctx, window, count) })
 	if atEnd || err != nil {
 		return err
 	}
@@ -71,8 +74,8 @@ func (f *follower) catchUp(ctx context.Context) error {
 }
 
 // readAndApplyBatches makes one attempt to read the next window batches, and applies them. atEnd is true if it reached
-// the end of the log.
-func (f *follower) readAndApplyBatches(ctx context.Context, window int) (atEnd bool, err error) {
+// the end of the log. onRead gets the number of batches that were read, before they are applied.
+func (f *follower) readAndApplyBatches(ctx context.Context, window int, onRead func(batches int)) (atEnd bool, err error) {
 	last := f.lastBatch.Load()
 	batches, atEnd, err := f.bucket.Log.ReadAfter(ctx, last, window)
 	if batchlog.IsExpired(err) {
@@ -81,6 +84,7 @@ func (f *follower) readAndApplyBatches(ctx context.Context, window int) (atEnd b
 	if err != nil {
 		return false, err
 	}
+	onRead(len(batches))
 	at, err := f.db.Position(ctx)
 	if err != nil {
 		return atEnd, err
