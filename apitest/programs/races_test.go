@@ -79,6 +79,13 @@ func TestACallByPathNeverMissesAFileThatIsAlwaysThere(t *testing.T) {
 		"commits": func() error {
 			return drain(history.Commits(ctx, db, 1<<20, &history.ChangesOptions{Scope: history.Scope{Path: "/d"}}))
 		},
+		"commits before the latest": func() error {
+			latest, err := db.Snapshot()
+			return cmp.Or(err, drain(history.Commits(ctx, db, latest.Revision(), &history.ChangesOptions{Scope: history.Scope{Path: "/d"}})))
+		},
+		"runs": func() error {
+			return drain(history.Runs(ctx, db, 0, &history.ChangesOptions{Scope: history.Scope{Path: "/d"}}))
+		},
 		"log":       func() error { return drain(history.Log(ctx, db, nil)) },
 		"deleted":   func() error { return drain(history.Deleted(tree, "/d")) },
 		"deletions": func() error { return drain(history.Deletions(ctx, db, "/d", history.Scope{})) },
