@@ -305,6 +305,9 @@ func (l *liveUpstream) trackOutage(ctx context.Context, read func() error) error
 // IsReachable implements commit.Upstream.
 func (l *liveUpstream) IsReachable() bool { return l.outage.Load() == nil }
 
+// RemoteID implements commit.Upstream.
+func (l *liveUpstream) RemoteID() uint64 { return remoteIDOf(l.bucket) }
+
 // withTimeout returns a context that ends once a request has made no progress for LiveOptions.Timeout.
 func (l *liveUpstream) withTimeout(ctx context.Context) *silence.Timer {
 	return silence.WithLimit(ctx, l.options.Timeout)

@@ -72,6 +72,33 @@ func TestAJobFitsASmallContainerWithAReadOnlyRootAndNoHome(t *testing.T) {
 		"group="+group, "GOMAXPROCS=32", "TMPDIR=/usr", "AWS_ENDPOINT_URL="+server.Endpoint,
 		"AWS_ACCESS_KEY_ID="+s3test.AccessKey, "AWS_SECRET_ACCESS_KEY="+s3test.SecretKey, "AWS_REGION="+s3test.Region)
 	wantSaid(t, said, "The file took 50")
+	wantNoKill(t, group)
+}
+
+// One revision's files are forgotten in one commit, which another machine then applies in one.
+func TestABucketForgetsAThirdOfAMillionFilesInASmallContainer(t *testing.T) {
+	need.BeforeRelease(t)
+	need.Ask(t, need.MemoryLimit)
+	group, err := need.NewMemoryGroup(256 << 20)
+	kit.Must(t, err)
+	defer os.Remove(group)
+	said := inContainer(t, `
+		export XDG_CACHE_HOME=$PWD/cache
+		url=file://$PWD/bucket
+		mkdir files && head -c 35000000 /dev/urandom | split -b 100 -a 4 - files/
+		$stardust create $url && $stardust import $url files /files
+		rm -r files && mkdir files && touch files/last && $stardust import $url files /files --delete
+		cp -a cache other
+
+		echo 0 >"$group/cgroup.procs"
+		$stardust forget $url --keep-last 1
+		XDG_CACHE_HOME=$PWD/other $stardust ls $url /files`, "group="+group)
+	wantSaid(t, said, "350000 payloads", "last")
+	wantNoKill(t, group)
+}
+
+func wantNoKill(t *testing.T, group string) {
+	t.Helper()
 	for _, events := range []string{"memory.events", "memory.oom_control"} { // of the two versions of cgroups
 		counts, err := os.ReadFile(group + "/" + events)
 		if err == nil && !strings.Contains(string(counts), "oom_kill 0") {

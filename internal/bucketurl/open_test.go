@@ -66,6 +66,20 @@ func TestOnlyCreateMakesADatabase(t *testing.T) {
 	}
 }
 
+func TestAForgetDoesNotKeepTheRevisionAtWhichTheURLWasOpened(t *testing.T) {
+	_, url := newBucket(t)
+	first := mustOpen(t, url, optionsWith(nil, true))
+	old, err := first.Tree().WriteFile("/a", []byte("old"), nil)
+	kit.Must(t, err, first.Close())
+
+	db := mustOpen(t, url, optionsWith(nil, false))
+	kit.Must(t, kit.ErrorOf(db.Tree().WriteFile("/a", []byte("new"), nil)))
+	kit.Must(t, kit.ErrorOf(db.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 1})))
+	if _, err := db.AsOf(old.Revision); !status.HasCode(err, stardust.CodeForgotten) {
+		t.Errorf("revision %d: %v", old.Revision, err)
+	}
+}
+
 func TestSimultaneousCreatorsGetOneDatabase(t *testing.T) {
 	for name, keys := range map[string]*stardust.Encryption{"plain": nil, "encrypted": {Identities: []string{newIdentity(t).String()}}} {
 		t.Run(name, func(t *testing.T) {

@@ -26,6 +26,8 @@ type Upstream interface {
 	CatchUp(ctx context.Context) error
 	// IsReachable reports whether the last attempt to catch up with the upstream succeeded.
 	IsReachable() bool
+	// RemoteID identifies the upstream among the file's bookmarks.
+	RemoteID() uint64
 }
 
 // arrivalKey is the context key for the time at which a call began to wait; see TimeWaited.
@@ -120,6 +122,11 @@ func (q *Queue) CatchUp(ctx context.Context) error {
 
 // IsReachable reports whether the queue has an upstream and the last attempt to catch up with it succeeded.
 func (q *Queue) IsReachable() bool { return q.HasUpstream() && (*q.upstream.Load()).IsReachable() }
+
+// IsUpstream reports whether commits go to the remote with this id.
+func (q *Queue) IsUpstream(remote uint64) bool {
+	return q.HasUpstream() && (*q.upstream.Load()).RemoteID() == remote
+}
 
 // ReserveUpstream catches up with the upstream, and extends the turn t to other machines. Without an upstream it does
 // nothing, except that it fails for a live file.

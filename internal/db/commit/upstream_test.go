@@ -94,6 +94,8 @@ func (u *fakeUpstream) Recover() error {
 
 func (*fakeUpstream) End()              {}
 func (*fakeUpstream) IsReachable() bool { return true }
+
+func (*fakeUpstream) RemoteID() uint64 { return 1 }
 func (u *fakeUpstream) Reserve(context.Context, func() bool) (func(), error) {
 	u.reserved++
 	return func() { u.reserved-- }, nil

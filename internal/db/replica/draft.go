@@ -120,14 +120,10 @@ func (t *Draft) plan(ctx context.Context, p *commit.Plan, after, to Position, ro
 	if rows.Removal == nil {
 		return t.replay(ctx, p, to, rows)
 	}
-	payloads, chunks, err := tx.RowsDeletedBy(rows.Removal)
-	if err == nil {
-		err = t.db.parts.Depart(tx, payloads, chunks)
+	depart := func(payloads []catalog.Payload, chunks []catalog.Chunk) error {
+		return t.db.parts.Depart(tx, payloads, chunks)
 	}
-	if err != nil {
-		return err
-	}
-	return tx.ApplyRemoval(ctx, rows.Removal, to, func() error { return t.replay(ctx, p, to, rows) })
+	return tx.ApplyRemoval(ctx, rows.Removal, to, depart, func() error { return t.replay(ctx, p, to, rows) })
 }
 
 func (t *Draft) replay(ctx context.Context, p *commit.Plan, to Position, rows *Pages) error {

@@ -125,6 +125,14 @@ func (f *ForgetPlan) deletesVersion(id VersionID) bool {
 	return found
 }
 
+// versionsOf returns the versions of one entity that the forget deletes.
+func (f *ForgetPlan) versionsOf(entity int64) []deletedVersion {
+	byEntity := func(v deletedVersion, entity int64) int { return cmp.Compare(v.Entity, entity) }
+	first, _ := slices.BinarySearchFunc(f.versions, entity, byEntity)
+	end, _ := slices.BinarySearchFunc(f.versions, entity+1, byEntity)
+	return f.versions[first:end]
+}
+
 // keepsRevisionIn reports whether the range [from, until) contains a kept revision. from must be a transaction's
 // id.
 func (f *ForgetPlan) keepsRevisionIn(from, until int64) bool {
@@ -397,6 +405,7 @@ func (v *View) isStillReferenced(f *ForgetPlan, payload int64) (named bool, err 
 
 // findPayloads loads the rows of the payloads in deleted into f.Payloads.
 func (v *View) findPayloads(f *ForgetPlan, deleted map[int64]bool) error {
+	f.Payloads = slices.Grow(f.Payloads, len(deleted))
 	for _, id := range slices.Sorted(maps.Keys(deleted)) {
 		p, found, err := v.FindPayload(id)
 		if err != nil || !found {
@@ -440,6 +449,7 @@ func (v *View) findChunks(f *ForgetPlan, deleted map[int64]bool, loose bool) err
 	if err != nil {
 		return err
 	}
+	f.Chunks = slices.Grow(f.Chunks, len(chunks))
 	for _, id := range slices.Sorted(maps.Keys(chunks)) {
 		c, err := v.Chunk(id)
 		if err != nil {
@@ -481,7 +491,7 @@ func (v *View) findPurgedChunkUsers(f *ForgetPlan, deleted map[int64]bool) error
 	})
 }
 
-// addToSet adds member to the set sets[cacheKey], which it creates if needed.
+// addToSet adds member to the set sets[key], which it creates if needed.
 func addToSet(sets map[int64]map[int64]bool, key, member int64) {
 	if sets[key] == nil {
 		sets[key] = make(map[int64]bool)

@@ -64,15 +64,16 @@ type ForgetSteps struct {
 	remaining         []*ForgetPlan
 	droppedRevisions  Gaps             // the revisions that the remaining steps drop
 	generation        ForgetGeneration // the forget generation after the last committed step
-	content           contentSet       // the content that the plan deletes
+	content           contentFilter    // the content that the plan deletes
 	usedSincePlanning contentUses      // the planned content that has been used since the plan was made
 }
 
 // PlanSteps divides f, which was planned on this view, into steps of about rows rows each. A step may have more, because
 // a revision or a payload is never split. A step also never begins with a revision for which joined returns true,
-// which ties the revision to its predecessor. There is always a first step, and it includes all extra removals.
+// which ties the revision to its predecessor. There is always a first step, and it includes all extra removals. If rows is
+// zero, that is the only step.
 func (v *View) PlanSteps(f *ForgetPlan, rows int, joined func(revision int64) bool) (*ForgetSteps, error) {
-	s := &ForgetSteps{droppedRevisions: f.droppedRevisions, content: contentOf(f)}
+	s := &ForgetSteps{droppedRevisions: f.droppedRevisions, content: newContentFilter(f)}
 	var err error
 	s.generation, err = v.ForgetGeneration()
 	if err != nil {
@@ -83,6 +84,10 @@ func (v *View) PlanSteps(f *ForgetPlan, rows int, joined func(revision int64) bo
 		return nil, err
 	}
 	s.usedSincePlanning = newContentUses(at.Transaction, at.Payload)
+	if rows == 0 {
+		s.remaining = []*ForgetPlan{f}
+		return s, nil
+	}
 	d, err := v.buildSchedule(f)
 	if err != nil {
 		return nil, err
@@ -273,20 +278,38 @@ func newContentSet() contentSet {
 	return contentSet{make(map[digest.Digest]bool), make(map[int64]bool)}
 }
 
-func contentOf(f *ForgetPlan) contentSet {
-	c := newContentSet()
-	for i := range f.Payloads {
-		c.payloads[f.Payloads[i].Digest] = true
-	}
-	for i := range f.Chunks {
-		c.chunks[f.Chunks[i].ID] = true
-	}
-	return c
-}
-
 func (c contentSet) add(other contentSet) {
 	maps.Copy(c.payloads, other.payloads)
 	maps.Copy(c.chunks, other.chunks)
+}
+
+// contentFilter recognizes the content that a plan deletes, in a fifth of the memory of a contentSet.
+type contentFilter struct {
+	payloads []uint64 // the ShortHash of each digest, ascending
+	chunks   []int64  // ascending
+}
+
+func newContentFilter(f *ForgetPlan) contentFilter {
+	c := contentFilter{make([]uint64, len(f.Payloads)), make([]int64, len(f.Chunks))}
+	for i := range f.Payloads {
+		c.payloads[i] = ShortHash(f.Payloads[i].Digest)
+	}
+	for i := range f.Chunks {
+		c.chunks[i] = f.Chunks[i].ID
+	}
+	slices.Sort(c.payloads)
+	return c
+}
+
+// mayHavePayload is true of each planned payload, and very rarely of another.
+func (c contentFilter) mayHavePayload(d digest.Digest) bool {
+	_, found := slices.BinarySearch(c.payloads, ShortHash(d))
+	return found
+}
+
+func (c contentFilter) hasChunk(row int64) bool {
+	_, found := slices.BinarySearch(c.chunks, row)
+	return found
 }
 
 // contentUses collects the content that a forget planned to delete, but that later transactions reference or later
@@ -301,11 +324,11 @@ func newContentUses(transaction, payload int64) contentUses {
 }
 
 // read scans the transactions and payloads that u has not read yet, and records which content in planned they use.
-func (u *contentUses) read(v *View, planned contentSet) error {
+func (u *contentUses) read(v *View, planned contentFilter) error {
 	err := v.Transactions(u.lastTransaction+1, func(t *Transaction) bool {
 		for i := range t.Facts {
 			f := &t.Facts[i]
-			if f.Attribute == AttributeDigest && planned.payloads[f.Value.Digest] {
+			if f.Attribute == AttributeDigest && planned.mayHavePayload(f.Value.Digest) {
 				u.payloads[f.Value.Digest] = true
 			}
 		}
@@ -318,7 +341,7 @@ func (u *contentUses) read(v *View, planned contentSet) error {
 	var failed error
 	err = v.Payloads(u.lastPayload, func(p *Payload) bool {
 		failed = v.eachChunkOf(p, func(chunk int64) {
-			if planned.chunks[chunk] {
+			if planned.hasChunk(chunk) {
 				u.chunks[chunk] = true
 			}
 		})
@@ -363,7 +386,7 @@ func (s *ForgetSteps) FirstUnaffectedRevision() int64 {
 }
 
 // PrepareNextStep returns the next step, to be passed to [Tx.Forget] in the same transaction. The step omits the
-// content that is in use, and the payloads for which isExempt returns true. PrepareNextStep changes nothing, so it may
+// content that is in use, and the payloads for which isExempt returns true. PrepareNextStep writes nothing, so it may
 // be called again if the transaction fails. It returns ErrOutdated if a different forget has committed.
 func (s *ForgetSteps) PrepareNextStep(t *Tx, isExempt func(payload int64) bool) (*ForgetPlan, error) {
 	err := s.checkGeneration(&t.View)
@@ -386,6 +409,7 @@ func (s *ForgetSteps) PrepareNextStep(t *Tx, isExempt func(payload int64) bool) 
 		extraRemovals: planned.extraRemovals, versions: planned.versions, annotations: planned.annotations,
 		isLaterStep: planned.isLaterStep, retainedContent: newContentSet(),
 	}
+	spared := make(map[int64]bool)
 	for _, p := range planned.Payloads {
 		named, err := t.isStillReferenced(step, p.ID)
 		if err != nil {
@@ -393,10 +417,10 @@ func (s *ForgetSteps) PrepareNextStep(t *Tx, isExempt func(payload int64) bool) 
 		}
 		named = named || s.usedSincePlanning.payloads[p.Digest] || recent.payloads[p.Digest]
 		if !named && !isExempt(p.ID) {
-			step.Payloads = append(step.Payloads, p)
 			step.PayloadBytes += p.Size
 			continue
 		}
+		spared[p.ID] = true
 		if !named {
 			step.ExemptPayloads = append(step.ExemptPayloads, p.ID)
 		}
@@ -405,16 +429,25 @@ func (s *ForgetSteps) PrepareNextStep(t *Tx, isExempt func(payload int64) bool) 
 			return nil, err
 		}
 	}
-	for _, c := range planned.Chunks {
-		if s.usedSincePlanning.chunks[c.ID] || recent.chunks[c.ID] || step.retainedContent.chunks[c.ID] {
-			continue
-		}
-		c, err = t.Chunk(c.ID)
-		if err != nil { // the row is read again because the chunk's record may have moved
+	step.Payloads = except(planned.Payloads, func(p Payload) bool { return spared[p.ID] })
+	step.Chunks = except(planned.Chunks, func(c Chunk) bool {
+		return s.usedSincePlanning.chunks[c.ID] || recent.chunks[c.ID] || step.retainedContent.chunks[c.ID]
+	})
+	for i := range step.Chunks {
+		c, err := t.Chunk(step.Chunks[i].ID) // read again, because the chunk's record may have moved
+		if err != nil {
 			return nil, err
 		}
-		step.Chunks = append(step.Chunks, c)
+		step.Chunks[i] = c
 		step.ChunkBytes += c.LocalBytes()
 	}
 	return step, nil
+}
+
+// except returns the rows that are not spared. A step may have very many, so they are copied only if some are spared.
+func except[Row any](rows []Row, isSpared func(Row) bool) []Row {
+	if !slices.ContainsFunc(rows, isSpared) {
+		return rows
+	}
+	return slices.DeleteFunc(slices.Clone(rows), isSpared)
 }

@@ -198,8 +198,9 @@ func DecodeRemoval(b []byte) (*Removal, error) {
 	return r, nil
 }
 
-// RowsDeletedBy returns the payloads and chunks that r deletes and that exist in these tables.
-func (v *View) RowsDeletedBy(r *Removal) (payloads []Payload, chunks []Chunk, err error) {
+// rowsDeletedBy returns the payloads and chunks that r deletes and that exist in these tables.
+func (v *View) rowsDeletedBy(r *Removal) (payloads []Payload, chunks []Chunk, err error) {
+	payloads, chunks = make([]Payload, 0, len(r.Payloads)), make([]Chunk, 0, len(r.Chunks))
 	for _, id := range r.Payloads {
 		if p, found, err := v.FindPayload(id); err != nil {
 			return nil, nil, err
@@ -217,10 +218,10 @@ func (v *View) RowsDeletedBy(r *Removal) (payloads []Payload, chunks []Chunk, er
 	return payloads, chunks, nil
 }
 
-// ApplyRemoval applies the forgets of another file, and advances the tables to the position to. It calls add to write the
-// new rows that arrived with the removal. The tables are consistent only with those rows. If the tables are
+// ApplyRemoval applies the forgets of another file, and advances the tables to the position to. It calls beforeDelete with
+// the content that it is about to delete, and add to write the new rows that arrived with the removal. The tables are consistent only with those rows. If the tables are
 // inconsistent afterwards, the error wraps ErrCorrupt.
-func (t *Tx) ApplyRemoval(ctx context.Context, r *Removal, to Position, add func() error) error {
+func (t *Tx) ApplyRemoval(ctx context.Context, r *Removal, to Position, beforeDelete func([]Payload, []Chunk) error, add func() error) error {
 	from, err := t.Position()
 	if err != nil {
 		return err
@@ -229,7 +230,10 @@ func (t *Tx) ApplyRemoval(ctx context.Context, r *Removal, to Position, add func
 	if err != nil {
 		return err
 	}
-	payloads, chunks, err := t.RowsDeletedBy(r)
+	payloads, chunks, err := t.rowsDeletedBy(r)
+	if err == nil {
+		err = beforeDelete(payloads, chunks)
+	}
 	if err != nil {
 		return err
 	}
@@ -241,7 +245,7 @@ func (t *Tx) ApplyRemoval(ctx context.Context, r *Removal, to Position, add func
 	if !r.DeletesAllTransactions { // removal_check.go has the reasons
 		var changed []int64
 		allowEqualNames = func() error {
-			t.detachedNodes = make(map[int64]Node)
+			t.detachedNodes = make(map[int64]*Node)
 			return nil
 		}
 		defer func() { t.detachedNodes = nil }()
@@ -297,7 +301,7 @@ func (t *Tx) editLog(r *Removal, c *forgetChanges) error {
 					return err
 				}
 			}
-			affected[entity], t.detachedNodes[entity] = true, Node{}
+			affected[entity], t.detachedNodes[entity] = true, nil
 		}
 	}
 	if len(edits) == 0 {

@@ -30,15 +30,17 @@ import (
 
 // currentNode returns a node that is about to change. It detaches the node if t.detachedNodes is not nil.
 func (t *Tx) currentNode(entity int64) (n Node, found bool, err error) {
-	n, isDetached := t.detachedNodes[entity]
-	if isDetached {
-		return n, n.Entity != 0, nil
+	if detached, isDetached := t.detachedNodes[entity]; isDetached {
+		if detached == nil {
+			return Node{}, false, nil
+		}
+		return *detached, true, nil
 	}
 	n, found, err = t.Node(entity)
 	if err != nil || !found || t.detachedNodes == nil {
 		return n, found, err
 	}
-	t.detachedNodes[entity] = n
+	t.detachedNodes[entity] = new(n)
 	return n, true, t.conn.exec(`DELETE FROM node WHERE entity = ?`, entity)
 }
 
@@ -46,21 +48,21 @@ func (t *Tx) currentNode(entity int64) (n Node, found bool, err error) {
 func (t *Tx) attachNodes() (changed []int64, _ error) {
 	detached := t.detachedNodes
 	t.detachedNodes = nil
-	if detached[Root] != (Node{}) {
+	if detached[Root] != nil {
 		return nil, corrupt("the root has a parent, a name or a digest")
 	}
 	delete(detached, Root)
 	changed = slices.Sorted(maps.Keys(detached))
 	for _, entity := range changed {
 		n := detached[entity]
-		if n.Entity == 0 {
+		if n == nil {
 			continue
 		}
 		taken, err := t.conn.queryInt(`SELECT 1 FROM node WHERE parent = ? AND name = ?`, n.Parent, []byte(n.Name))
 		if err != nil || taken != 0 {
 			return nil, cmp.Or(err, errEqualNames())
 		}
-		err = t.insertNode(&n)
+		err = t.insertNode(n)
 		if err != nil {
 			return nil, err
 		}

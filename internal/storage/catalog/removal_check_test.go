@@ -54,7 +54,7 @@ func TestARemovalThatBreaksTheTablesIsRefused(t *testing.T) {
 			err := tables.Write(t.Context(), func(tx *Tx) error {
 				to, err := tx.Position()
 				to.Forgets++
-				return errors.Join(err, tx.ApplyRemoval(t.Context(), &c.removal, to, func() error { return nil }))
+				return errors.Join(err, tx.ApplyRemoval(t.Context(), &c.removal, to, func([]Payload, []Chunk) error { return nil }, func() error { return nil }))
 			})
 			isAsWanted := c.want == "" && err == nil || c.want != "" && errors.Is(err, ErrCorrupt) && strings.Contains(err.Error(), c.want)
 			if !isAsWanted {
