@@ -161,6 +161,42 @@ func TestADirectoryComesBackWithWhatWasDeletedJustBeforeIt(t *testing.T) {
 	}
 }
 
+func TestADirectoryGetsItsAttributesBackWithItsContents(t *testing.T) {
+	const filled = "put d/a 1,put d/s/b 1,patch d {by 1},patch d/s {by 2},wait 1h,"
+	const a, s = " d/a=1", ` d/s/{"by":2} d/s/b=1`
+	for name, c := range map[string]struct{ steps, want string }{
+		"its path in use":           {"rm d,put d/n 1,restore d/a d/s", `d/{"by":1}` + a + " d/n=1" + s},
+		"both paths in use":         {"rm d,put d/s/n 1,restore d/s/b", `d/{"by":1}` + s + " d/s/n=1"},
+		"used and deleted again":    {"rm d,put d/n 1,rm d,restore d", `d/{"by":1}` + a + " d/n=1" + s},
+		"used long after":           {"rm d,wait 1h,put d/n 1,rm d,restore d d/a", `d/{"by":1}` + a + " d/n=1"},
+		"used by one that moved on": {"rm d,put d/n 1,mv d e,restore d/a", `d/{"by":1}` + a + " e/ e/n=1"},
+		"used by a file":            {"rm d,put d 1,patch d {by 3},rm d,restore d/a", `d/{"by":1}` + a},
+		"one file only":             {"rm d,restore d/s/b", `d/{"by":1}` + s},
+		"beside newer attributes":   {"rm d,put d/n 1,patch d {new 1},restore d/a", `d/{"by":1,"new":1}` + a + " d/n=1"},
+		"beside newer tags":         {`rm d,put d/n 1,patch d {"stardust/tags" {k v}},restore d/a`, `d/{"by":1,"stardust/tags":{"k":"v"}}` + a + " d/n=1"},
+		"the deletion forgotten":    {"keep,rm d,put d/n 1,put d/n 2,forget,restore d/a", `d/{"by":1}` + a + " d/n=2"},
+		"not over a newer value":    {"rm d,put d/n 1,patch d {by 3},restore d/a", `d/{"by":3}` + a + " d/n=1"},
+		"not one that was removed":  {"rm d,restore d/a,patch d {by null},restore d/s", "d/" + a + s},
+		"not with a newer file":     {"rm d,put d/n 1,rm d/n,restore d/n", "d/ d/n=1"},
+		"not one with a namespace":  {`patch d {"app/ok" 1},rm d,put d/n 1,restore d/a`, `d/{"by":1}` + a + " d/n=1"},
+		"not of one that has moved": {"rm d/a,rm d/s,mv d e,put d/n 1,restore d/a", "d/" + a + ` d/n=1 e/{"by":1}`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			if got := withAttributes(t, newTimed(t, filled+c.steps).DB); got != c.want {
+				t.Errorf("got  %s\nwant %s", got, c.want)
+			}
+		})
+	}
+}
+
+func TestAScopeGetsNoAttributesOfDirectoriesAboveIt(t *testing.T) {
+	db := newTimed(t, "put p/in/d/a 1,patch p {by 1},patch p/in {by 2},patch p/in/d {by 3},rm p,put p/in/d/n 1")
+	_, err := history.RestoreDeleted(t.Context(), db.DB, []string{"p/in/d/a"}, history.Scope{Path: "p/in"})
+	db.must(err)
+	want(t, []string{withAttributes(t, db.DB)}, `p/ p/in/ p/in/d/{"by":3} p/in/d/a=1 p/in/d/n=1`)
+}
+
 func TestAllThatIsListedBringsEveryFileBack(t *testing.T) {
 	const steps = "put p/d/early 1,put p/d/s/early 1,put p/d/s/a 1,put p/d/b 1,rm p/d/early,rm p/d/s/early,wait 1h," +
 		"mv p q,wait 1h,rm q/d/s/a,put q/d/b 2,rm q/d/s,rm q/d/b,rm q/d,rm q"
