@@ -34,7 +34,7 @@ type sharedState struct {
 	times committed.Times
 	// retiring is held while versions are deleted: one call could bring back what another deletes.
 	retiring  sync.Mutex
-	histories keyHistoryCache // guarded by retiring
+	histories keyHistoryCache
 }
 
 // Options are the options of [New].

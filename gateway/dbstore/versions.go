@@ -1,10 +1,12 @@
 package dbstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"iter"
+	"math"
 	"path"
 	"slices"
 	"strings"
@@ -27,7 +29,7 @@ func (s *Store) Versions(ctx context.Context, options *objectstore.ListOptions) 
 	}
 	return func(yield func([]objectstore.ObjectVersion, error) bool) {
 		l := versionLister{store: s, keyRange: keyRange{options.Prefix, options.Offset}, yield: yield}
-		l.isEnough, _ = objectstore.ExtensionOf[s3store.EnoughVersions](options.Extensions)
+		l.page, _ = objectstore.ExtensionOf[s3store.VersionPage](options.Extensions)
 		if err := l.run(ctx); err != nil && !errors.Is(err, errStop) {
 			yield(nil, s.wrapError(storeop.Versions, objectstore.Path(options.Prefix), err))
 		}
@@ -40,8 +42,7 @@ type versionLister struct {
 	store *Store
 	tree  stardust.Tree
 	yield func([]objectstore.ObjectVersion, error) bool
-	// isEnough, if not nil, ends the list of a key's versions early.
-	isEnough s3store.EnoughVersions
+	page  s3store.VersionPage // zero if all versions are wanted
 }
 
 func (l *versionLister) run(ctx context.Context) (err error) {
@@ -59,13 +60,13 @@ func (l *versionLister) run(ctx context.Context) (err error) {
 	case err != nil:
 		return err
 	}
-	return l.walk(history, base)
+	return l.walk(ctx, history, base)
 }
 
 // walk yields the versions of all files that have been beneath a path whose key is base.
 // Directories are held back as in [lister.walk]; each held one's name begins with that of the one
 // before.
-func (l *versionLister) walk(in nodes.PathHistory, base string) error {
+func (l *versionLister) walk(ctx context.Context, in nodes.PathHistory, base string) error {
 	if err := l.yieldFolder(base); err != nil {
 		return err
 	}
@@ -82,7 +83,7 @@ func (l *versionLister) walk(in nodes.PathHistory, base string) error {
 	}
 	release := func(before string) (err error) {
 		for n := len(held) - 1; err == nil && n >= 0 && (before == "" || held[n].Name+"/" < before); n-- {
-			err, held = l.walk(held[n], base+held[n].Name+"/"), held[:n]
+			err, held = l.walk(ctx, held[n], base+held[n].Name+"/"), held[:n]
 		}
 		return err
 	}
@@ -106,7 +107,7 @@ func (l *versionLister) walk(in nodes.PathHistory, base string) error {
 		if err := release(h.Name); err != nil {
 			return err
 		}
-		if err := l.yieldFileVersions(base+h.Name, h); err != nil {
+		if err := l.yieldFileVersions(ctx, base+h.Name, h); err != nil {
 			return err
 		}
 		if err := hold(h); err != nil {
@@ -135,11 +136,16 @@ func (l *versionLister) yieldFolder(key string) error {
 }
 
 // yieldFileVersions yields the versions of the files that have had a key.
-func (l *versionLister) yieldFileVersions(key string, h nodes.PathHistory) error {
+func (l *versionLister) yieldFileVersions(ctx context.Context, key string, h nodes.PathHistory) (err error) {
 	if !l.wantsObject(key) {
 		return nil
 	}
-	list, err := l.store.listVersions(l.tree, objectstore.Path(key), h, l.isEnough)
+	var list []objectstore.ObjectVersion
+	if l.page.From != "" && key == l.prefix {
+		list, err = l.store.laterPage(ctx, objectstore.Path(key), l.page)
+	} else {
+		list, err = l.store.listVersions(l.tree, objectstore.Path(key), h, l.page.IsFull)
+	}
 	if err != nil {
 		return err
 	}
@@ -268,8 +274,8 @@ func (s *Store) deleteMarkerAt(now stardust.Tree, key objectstore.Path, revision
 	return pathVersion{ObjectMeta: meta, DeleteMarker: true}, err
 }
 
-// listVersions returns each version and delete marker of a key once, the latest first. isEnough may be nil.
-func (s *Store) listVersions(now stardust.Tree, key objectstore.Path, h nodes.PathHistory, isEnough s3store.EnoughVersions) (list []objectstore.ObjectVersion, _ error) {
+// listVersions returns each version and delete marker of a key once, the latest first. isFull may be nil.
+func (s *Store) listVersions(now stardust.Tree, key objectstore.Path, h nodes.PathHistory, isFull func([]objectstore.ObjectVersion) bool) (list []objectstore.ObjectVersion, _ error) {
 	var shown []pathVersion // parallel to list
 	index := make(map[string]int)
 	for v, err := range s.versionsOf(now, key, h) {
@@ -284,7 +290,7 @@ func (s *Store) listVersions(now stardust.Tree, key objectstore.Path, h nodes.Pa
 			index[v.Version] = len(list)
 			list, shown = append(list, v.ObjectVersion), append(shown, v)
 		}
-		if !listed && isEnough != nil && isEnough(list) {
+		if !listed && isFull != nil && isFull(list) {
 			break
 		}
 	}
@@ -300,6 +306,27 @@ func (s *Store) listVersions(now stardust.Tree, key objectstore.Path, h nodes.Pa
 	return list, nil
 }
 
+// laterPage returns the part of listVersions that a page asks for, without Arrived. It reads only the records that the
+// key's cached history lacks, which for a client that goes from page to page are those of this page.
+func (s *Store) laterPage(ctx context.Context, key objectstore.Path, page s3store.VersionPage) ([]objectstore.ObjectVersion, error) {
+	l, release, err := s.cachedHistory(ctx, key)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	for {
+		if from := l.listedAt(page.From); from != 0 || l.isWhole {
+			list, err := l.list(ctx, cmp.Or(from, math.MaxInt64), page.IsFull)
+			if err != nil || l.isWhole || page.IsFull(list) {
+				return list, err
+			}
+		}
+		if err := l.readOlder(ctx); err != nil {
+			return nil, err
+		}
+	}
+}
+
 // requestRoot returns the path in the database of the directory that a request is confined to: the
 // root of its grant if that lies within the store, or else the store's own.
 func (s *Store) requestRoot(ctx context.Context) string {
@@ -313,20 +340,25 @@ func (s *Store) requestRoot(ctx context.Context) string {
 // history returns the history of a key, within the directory that the request is confined to now. It
 // may have only the newest versions; see [reads.Backward].
 func (s *Store) history(ctx context.Context, tree stardust.Tree, key objectstore.Path) (nodes.PathHistory, error) {
+	return s.historyUpTo(ctx, tree, tree, key)
+}
+
+// historyUpTo is history without what came after the earlier tree then.
+func (s *Store) historyUpTo(ctx context.Context, now, then stardust.Tree, key objectstore.Path) (nodes.PathHistory, error) {
 	top := &grant.Grant{Root: s.requestRoot(ctx)}
 	beneath, isWithin := top.Relative(s.treePath(key))
 	if !isWithin {
 		return nodes.PathHistory{}, objectstore.ErrPermissionDenied
 	}
-	directory, err := nodes.Resolve(tree, top.Root)
+	directory, err := nodes.Resolve(now, top.Root)
 	if err != nil {
 		return nodes.PathHistory{}, err
 	}
 	if !grant.From(ctx).Bounded() {
-		return reads.NewestAt(tree, directory.Entity, beneath, reads.FirstVersions)
+		return reads.NewestAt(then, directory.Entity, beneath, reads.FirstVersions)
 	}
 	// What the directory held under another path was never in the grant's root.
-	past, err := nodes.HistoryOfPath(tree, 0, top.Root)
+	past, err := nodes.HistoryOfPath(then, 0, top.Root)
 	if err != nil {
 		return past, err
 	}

@@ -308,8 +308,8 @@ func (x *exchange) setDeleteMarkerHeaders(id string) {
 	x.w.Header().Set("X-Amz-Version-Id", id)
 }
 
-// findVersion returns the versions of a key, and the position of one of them or -1. If it finds that one, it may omit
-// the older versions that a page after it would not take.
+// findVersion returns the versions of a key, and the position of one of them or -1. It may omit the versions
+// that are newer than that one, and those that a page after it would not take.
 func (x *exchange) findVersion(key, id string, page listing) ([]objectstore.ObjectVersion, int, error) {
 	l := listing{prefix: key, versions: true, afterVersion: id, limit: page.limit, printed: page.printed, extensions: x.extensions()}
 	for e, err := range l.keys(x.r.Context(), x.bucket.store, "") {

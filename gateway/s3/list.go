@@ -37,18 +37,17 @@ type listing struct {
 	printed bool
 	// versions asks for the versions of each key, also of deleted objects.
 	versions bool
-	// afterVersion, if not empty, is the id of the version after which a key's page begins.
+	// afterVersion, if not empty, is the id of the version after which the page of the key prefix begins.
 	afterVersion string
 }
 
-// overflows reports whether the newest versions of a key are more than a page can take.
-func (l listing) overflows(newest []objectstore.ObjectVersion) bool {
-	key := string(newest[0].Path)
-	if l.afterVersion == "" {
-		return l.limit > 0 && l.isFull(len(newest)-1, key)
+// overflows reports whether some versions of a key are more than a page can take.
+func (l listing) overflows(versions []objectstore.ObjectVersion) bool {
+	n := len(versions) - 1
+	if versions[0].Version == l.afterVersion {
+		n--
 	}
-	marker := len(newest) - l.limit - 2 // where the marker is if a page and one more version follow it
-	return marker >= 0 && newest[marker].Version == l.afterVersion && l.isFull(l.limit, key)
+	return (l.limit > 0 || l.afterVersion != "") && l.isFull(n, string(versions[0].Path))
 }
 
 // isFull reports whether a page with n entries, the last of that name, is at its end.
@@ -143,7 +142,7 @@ func (l listing) scan(ctx context.Context, store objectstore.Store, offset strin
 func (l listing) keys(ctx context.Context, store objectstore.Store, offset string) iter.Seq2[listEntry, error] {
 	options := &objectstore.ListOptions{Prefix: l.prefix, Offset: offset, Extensions: l.extensions}
 	if versioned, ok := store.(objectstore.VersionedStore); ok && l.versions {
-		options.Extensions = objectstore.WithExtension(options.Extensions, s3store.EnoughVersions(l.overflows))
+		options.Extensions = objectstore.WithExtension(options.Extensions, s3store.VersionPage{From: l.afterVersion, IsFull: l.overflows})
 		return func(yield func(listEntry, error) bool) {
 			for versions, err := range versioned.Versions(ctx, options) {
 				e := listEntry{versions: versions}

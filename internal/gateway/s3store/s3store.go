@@ -51,9 +51,15 @@ type EncryptedStore interface {
 	Encrypted() bool
 }
 
-// EnoughVersions is an extension that the endpoint passes to [objectstore.VersionedStore.Versions]. A store may call it
-// after each version that it adds to a path's list, and may omit the older versions once it reports true.
-type EnoughVersions func(newest []objectstore.ObjectVersion) bool
+// VersionPage is an extension that the endpoint passes to [objectstore.VersionedStore.Versions]. It says which versions
+// the store may omit. A store heeds both fields or neither.
+type VersionPage struct {
+	// From is the id of a version or delete marker of the path that equals the list's prefix, or empty. If the path has
+	// that id, its list begins there.
+	From string
+	// IsFull is called with a path's list after each addition. The list ends once it reports true.
+	IsFull func([]objectstore.ObjectVersion) bool
+}
 
 // ErrBusy is for a Store to wrap when it has too much to do: the client gets SlowDown.
 var ErrBusy = errors.New("the store is busy")
