@@ -9,8 +9,8 @@ updates:
     ignore:
       - dependency-name: github.com/Azure/azure-sdk-for-go/sdk/storage/azblob
         versions: [">1.8.0"] # they pull in Apache Arrow
-      - dependency-name: github.com/spf13/pflag
-        versions: ["1.1.0"] # its help has "[=true|false]" after every switch
+      - dependency-name: github.com/tus/tusd/v2
+        versions: [">=2.10.2"] # they require a later azblob
 
   - package-ecosystem: npm
     directories: [/bindings/node, /client/typescript]

@@ -39,6 +39,21 @@ func useOwnParsers(cmd *cobra.Command) {
 	}
 }
 
+// showSwitchesPlainly keeps the help of all commands from showing "[=true|false]" after every switch. pflag adds that
+// to a value with the method IsBoolFlag, so the method is hidden just before the help is written, when cobra has added its
+// own switches too.
+func showSwitchesPlainly(root *cobra.Command) {
+	usage := root.UsageFunc()
+	root.SetUsageFunc(func(cmd *cobra.Command) error {
+		cmd.Flags().VisitAll(func(f *pflag.Flag) {
+			if f.Value.Type() == "bool" {
+				f.Value = struct{ pflag.Value }{f.Value}
+			}
+		})
+		return usage(cmd)
+	})
+}
+
 // ageAnnotation marks the flags that [ageVar] has defined.
 const ageAnnotation = "age"
 

@@ -111,6 +111,7 @@ Exit codes: 0 done, 1 something failed, 2 invalid usage, 130 interrupted.`,
 	addNoCreateFlag(e, root)
 	addPrintCommitFlag(e, root)
 	useOwnParsers(root)
+	showSwitchesPlainly(root)
 	checkBeforeRunning(e, root)
 	return root
 }
