@@ -33,7 +33,7 @@ func required(t *testing.T, folder string) map[string]string {
 
 // TestServersForTestsShareOurVersions checks that dependencies compiled for this
 // module, such as Amazon's SDK, need not be recompiled for the test servers. Azure's
-// SDK is held back here: see docs/design/decisions/object-stores.md.
+// SDK is held back here: see docs/design/decisions/libraries.md.
 func TestServersForTestsShareOurVersions(t *testing.T) {
 	need.Ask(t, need.Go)
 	ours := required(t, "")
