@@ -18,6 +18,7 @@ largest_library=42000000 # bytes of the C library, likewise
 version=$(tools/version.sh)
 host=$("$go" env GOHOSTOS)
 toolchain=$PWD/bin/_release
+checks=$PWD/bin/_wheel-checks/bin/python
 
 # Nothing of the caller's may change what is built, or the processors that it runs on.
 unset GOOS GOARCH MAKEFLAGS CGO_CFLAGS CGO_LDFLAGS
@@ -107,9 +108,9 @@ portable() {
 check_python() {
 	for package in "$dist"/stardustdb-*.whl "$dist"/stardustdb-*.tar.gz; do
 		[ -e "$package" ] || continue
-		python3 -m twine --no-color check --strict "$package"
+		"$checks" -m twine --no-color check --strict "$package"
 		case $package in *-manylinux_*)
-			report=$(python3 -m auditwheel show "$package" | tr '\n' ' ')
+			report=$("$checks" -m auditwheel show "$package" | tr '\n' ' ')
 			minor=$(echo "$report" | sed -n 's/.*following platform tag: "manylinux_2_\([0-9]*\)_.*/\1/p')
 			[ "${minor:-99}" -le 28 ] || fail "auditwheel refuses a wheel for glibc 2.28: $report"
 			;;
