@@ -14,7 +14,8 @@ import (
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
-// serveRegistry returns the address of a registry for npm that has only these tarballs.
+// serveRegistry returns the address of a registry for npm that has only these tarballs. It also describes koffi's packages
+// for other platforms, which npm does not download, but needs in a lock file.
 func serveRegistry(t *testing.T, tarballs ...string) string {
 	type object = map[string]any
 	documents, files := map[string]object{}, map[string]string{}
@@ -23,6 +24,12 @@ func serveRegistry(t *testing.T, tarballs ...string) string {
 		kit.Must(t, json.Unmarshal(kit.Run(t, exec.Command("tar", "-xOf", tarball, "package/package.json")), &manifest))
 		path := "/" + manifest["name"].(string)
 		documents[path], files[path+".tgz"] = manifest, tarball
+	}
+	for name, version := range documents["/koffi"]["optionalDependencies"].(object) {
+		if documents["/"+name] == nil {
+			system, cpu, _ := strings.Cut(strings.TrimPrefix(name, "@koromix/koffi-"), "-")
+			documents["/"+name] = object{"name": name, "version": version, "os": []string{system}, "cpu": []string{cpu}}
+		}
 	}
 	address := kit.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		manifest, file := documents[r.URL.Path], files[r.URL.Path]
