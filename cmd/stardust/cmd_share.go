@@ -62,6 +62,7 @@ revokes all links.`,
 			listLinks(e, people)
 			return nil
 		case *revoke && len(args) == 1:
+			e.Notice("without LINK, this revokes all links")
 			return people.Revoke()
 		case *revoke:
 			return revokeLink(people, args[1])

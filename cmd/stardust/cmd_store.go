@@ -593,6 +593,11 @@ undone unless the bucket is versioned.`,
 
 func removeObject(ctx context.Context, e *env, rawURL string) error {
 	return e.WithObject(ctx, rawURL, "", false, func(store objectstore.Store, path objectstore.Path) error {
+		if strings.HasSuffix(string(path), "/") || strings.Contains(string(path), "*") { // deleting a missing object succeeds
+			if _, err := objectstore.Head(ctx, store, path); errors.Is(err, objectstore.ErrNotFound) {
+				return errors.New("no object has exactly this name; -r deletes everything under a prefix")
+			}
+		}
 		return store.Delete(ctx, path)
 	})
 }
@@ -601,6 +606,9 @@ func removeObject(ctx context.Context, e *env, rawURL string) error {
 const removeBatch = 1000
 
 func removeObjects(ctx context.Context, e *env, rawURL string) error {
+	if strings.HasSuffix(open.WithoutQuery(rawURL), "//") { // as in s3://bucket/$UNSET/
+		return ui.Usagef("%s ends in an empty name; to delete everything above that, remove a slash", open.Redacted(rawURL))
+	}
 	return e.WithPrefix(ctx, rawURL, false, func(store objectstore.Store) error {
 		var removed int64
 		for {

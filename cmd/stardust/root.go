@@ -48,7 +48,7 @@ read is verified, and equal content is stored once.
 The mirror is a local copy of the objects that matter in a bucket, such as those of a
 SlateDB. Reads are local, and writes are durable in the bucket.
 
-    stardust mirror serve --upstream s3://data --dir mirror --consistent
+    stardust mirror serve --upstream s3://data --dir mirror
 
 Most commands take the database FILE first and then paths in it, such as /a/b or a/b.
 FILE may also be a bucket's URL, such as s3://backups/home. - stands for standard input
@@ -164,6 +164,9 @@ func checkBeforeRunning(e *env, group *cobra.Command) {
 	for _, cmd := range group.Commands() {
 		cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
 			if err := checkFlagGroups(cmd); err != nil {
+				return err
+			}
+			if err := refuseUnsetVariables(cmd, args); err != nil {
 				return err
 			}
 			noteRevisionsLikeYears(e, cmd)

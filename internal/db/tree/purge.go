@@ -164,7 +164,7 @@ func (p *Purge) findPaths(all map[int64][]occupant, of *Selection) (map[string]b
 					p.Outside[at] = *o.PathVersion
 				}
 			case o.Until == catalog.LatestRevision && !o.matches && !of.Force:
-				return nil, Refuse(Invalid, "%s had such a path, or was in a directory that had; purge its present path too, or remove it first", Quote(at))
+				return nil, Refuse(Invalid, "%s had such a path, or was in a directory that had; to erase it, purge its present path too; to keep it, copy it elsewhere and remove the original", Quote(at))
 			default:
 				paths[at] = paths[at] || o.matches
 			}

@@ -139,5 +139,13 @@ func (p Remote) InFile(ctx context.Context, o *Opener, db *stardust.DB, write bo
 		}
 		return o.Read(ctx, p.File, nil, run)
 	}
+	if (*core.DB)(db).Encrypted() { // as for a bucket: after a change of passphrase, the copy has only the old one
+		o.Keys.like = (*core.DB)(db)
+		err := o.Write(ctx, p.File, false, run)
+		o.Keys.like = nil
+		if !isKeyError(err) {
+			return err
+		}
+	}
 	return o.Write(ctx, p.File, false, run)
 }
