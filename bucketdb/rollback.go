@@ -97,7 +97,7 @@ func (c *rollbackDetector) checkBatchConcurrently(ctx context.Context, last *bat
 // recordRollback makes all further writes fail if err means that a batch is gone. It returns the error to report.
 func (c *rollbackDetector) recordRollback(err error) error {
 	if errors.Is(err, objectstore.ErrNotFound) || errors.Is(err, ErrDamaged) {
-		err = damage.Errorf("%s was emptied, or restored from an older copy: %s", c.bucket.Store, err.Error())
+		err = damage.Errorf("%s was emptied, or restored from an older copy, so open it again: %s", c.bucket.Store, err.Error())
 		c.rollbackErr.Store(&err)
 	}
 	return err

@@ -218,6 +218,16 @@ func TestRestoreMergesAndCopyDoesNot(t *testing.T) {
 	}
 }
 
+func TestAFileIsNotCopiedToThePathOfADirectory(t *testing.T) {
+	db := empty(t)
+	play(t, db, "put a 1")
+	_, alone := history.Copy(t.Context(), db, db.Tree(), "a", "archive/", nil)
+	_, inBatch := db.Tree().Transact(func(b *stardust.Batch) error { return history.CopyInBatch(b, nil, "a", "archive/", nil) })
+	if !errors.Is(alone, stardust.StatusInvalidArgument) || !errors.Is(inBatch, stardust.StatusInvalidArgument) {
+		t.Errorf("alone: %v; in a batch: %v", alone, inBatch)
+	}
+}
+
 func TestACopyOfSeveralCommitsIsWhole(t *testing.T) {
 	need.SlowUnderWine(t)
 	db := empty(t)

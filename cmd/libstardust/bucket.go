@@ -128,7 +128,7 @@ func openingError(ctx context.Context, url string, err error) error {
 		return coded(stardust.StatusNotFound, codeNoDatabase, "; check the URL, or make the database with the option create")
 	case isOneOf(objectstore.ErrNoBucket):
 		return coded(stardust.StatusNotFound, codeNoDatabase, "; check the URL")
-	case isOneOf(objectstore.ErrUnauthenticated, objectstore.ErrPermissionDenied, objectstore.ErrClock):
+	case isAccessDenied(err):
 		return coded(stardust.StatusUnavailable, codeAccessDenied, "")
 	case isOneOf(bucketdb.ErrWasEncrypted):
 		return coded(stardust.StatusInvalidArgument, stardust.CodeNotEncrypted, "; if a plain one is meant, say so with stardust create URL --plain")
@@ -142,6 +142,21 @@ func openingError(ctx context.Context, url string, err error) error {
 		return coded(stardust.StatusUnavailable, stardust.CodeNotLocal, "; try again when the bucket is reachable")
 	}
 	return coded(stardust.StatusIO, asError(err).Code, "")
+}
+
+func isAccessDenied(err error) bool {
+	return errors.Is(err, objectstore.ErrUnauthenticated) || errors.Is(err, objectstore.ErrPermissionDenied) || errors.Is(err, objectstore.ErrClock)
+}
+
+// withAccessCode gives the code access_denied to a read or write whose credentials the bucket has refused. Programs take
+// the other two codes for an outage, and try again.
+func withAccessCode(e *stardust.Error) *stardust.Error {
+	if e.Code != stardust.CodeNotLocal && e.Code != bucketdb.CodeNotWritten || !isAccessDenied(e) {
+		return e
+	}
+	named := *e
+	named.Status, named.Code = stardust.StatusUnavailable, codeAccessDenied
+	return &named
 }
 
 // isMissingStore reports whether the directory of a file: URL does not exist.

@@ -82,7 +82,7 @@ func asError(err error) *stardust.Error {
 		return &stardust.Error{Status: stardust.StatusUnavailable, Code: "would_wait", Err: catalog.ErrWouldWait}
 	}
 	if e, ok := errors.AsType[*stardust.Error](err); ok {
-		return withTimeoutCode(e)
+		return withAccessCode(withTimeoutCode(e))
 	}
 	if system.IsFull(err) {
 		return &stardust.Error{Status: stardust.StatusIO, Code: stardust.CodeNoSpace, Err: err}

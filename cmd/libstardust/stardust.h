@@ -747,6 +747,10 @@ stardust_result stardust_snapshot_prefetch(stardust_snapshot snapshot, stardust_
 /* Gives the revision that a snapshot shows. */
 stardust_result stardust_snapshot_revision(stardust_snapshot snapshot, int64_t *revision);
 
+/* Gives a cursor, which stardust_db_as_of takes in place of the revision. With it, that call fails
+ * with "forgotten" if the database was restored or made anew, and has another commit of that number. */
+stardust_result stardust_snapshot_cursor(stardust_snapshot snapshot, int64_t *cursor);
+
 /* As the calls of a database, at the snapshot's revision. */
 stardust_result stardust_snapshot_stat(stardust_snapshot snapshot, const char *path);
 stardust_result stardust_snapshot_list(stardust_snapshot snapshot, const char *path, const char *after, size_t limit);

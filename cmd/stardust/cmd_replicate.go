@@ -317,7 +317,7 @@ func (r *replicateCommand) explain(err error) error {
 	if own && !status.HasCode(err, stardust.CodeNotEncrypted) {
 		return ui.About(ui.Quote(r.file), open.Failure(r.file, err))
 	}
-	return open.AboutStore(r.to.Text, open.AdviseOnNoDatabase(err, r.file))
+	return open.AboutStore(r.to.Text, r.env.AdviseOnNoDatabase(err, r.file))
 }
 
 func (r *replicateCommand) name() string { return r.env.Name(open.Redacted(r.to.Text)) }

@@ -51,7 +51,8 @@ func (f *forgetCommand) reportRest(e *env, report *stardust.PurgeReport) error {
 	case len(report.Stays) > maxListedStays:
 		return fmt.Errorf("the purge is done, but some of the data stays in %d other places; --json lists all", len(report.Stays))
 	case len(report.Stays) > 0:
-		return errors.New("the purge is done, but some of the data stays in " + ui.Plural(int64(len(report.Stays)), "other place", "other places"))
+		return errors.New("the purge is done, but some of the data stays in " + ui.Plural(int64(len(report.Stays)), "other place", "other places") +
+			"; purge what stays too, if it must go")
 	case len(report.Piles) > 0:
 		return errors.New("the rules were applied, but some backups cannot expire without --series")
 	}

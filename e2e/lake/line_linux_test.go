@@ -13,7 +13,7 @@ import (
 
 // line is a proxy in front of a bucket, which a test in another language controls by requests of its own:
 //
-//	GET /_mode/NAME  sets the mode: pass, down, read-only, silent, or silent-commits for writes to the log
+//	GET /_mode/NAME  sets the mode: pass, down, not-found, read-only, silent, or silent-commits for writes to the log
 //	GET /_requests   returns the method and path of the requests since the last call
 //	GET /_held       returns true once the line keeps a request waiting, or nothing if its mode ends first
 type line struct {
@@ -75,6 +75,8 @@ func (l *line) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		panic(http.ErrAbortHandler)
 	case mode == "down":
 		refuse(w, r, http.StatusServiceUnavailable, "ServiceUnavailable")
+	case mode == "not-found":
+		http.NotFound(w, r)
 	case mode == "read-only" && writes:
 		refuse(w, r, http.StatusForbidden, "AccessDenied")
 	default:

@@ -31,6 +31,8 @@ type openingStore struct {
 	genesis atomic.Pointer[storedObject] // nil unless the object is remembered
 	// confirm waits for the bucket's object. It returns errWrongAssumption if that is not the assumed one, or is missing.
 	confirm func() error
+	// isRefuted is set once confirm has failed. Later requests would only wait out the same outage.
+	isRefuted atomic.Bool
 }
 
 type storedObject struct {
@@ -59,7 +61,7 @@ func assumeGenesis(ctx context.Context, store objectstore.Store, assumed []byte)
 		return err
 	})}
 	s.genesis.Store(&storedObject{assumed, objectstore.ObjectMeta{Path: GenesisName, Size: int64(len(assumed))}})
-	go func() { _ = s.confirm() }() // the caller's call waits for this one
+	go func() { s.isRefuted.Store(s.confirm() != nil) }() // the caller's call waits for this one
 	return s
 }
 
@@ -68,12 +70,14 @@ func (s *openingStore) Get(ctx context.Context, path objectstore.Path, options *
 	if known := s.genesis.Load(); known != nil && path == GenesisName && options == nil {
 		return &objectstore.GetResult{Meta: known.meta, End: int64(len(known.data)), Body: io.NopCloser(bytes.NewReader(known.data))}, nil
 	}
-	result, err := s.Store.Get(ctx, path, options)
-	if s.confirm() == nil {
-		return result, err
-	}
-	if err == nil && result.Body != nil {
-		_ = result.Body.Close()
+	if !s.isRefuted.Load() {
+		result, err := s.Store.Get(ctx, path, options)
+		if s.confirm() == nil {
+			return result, err
+		}
+		if err == nil && result.Body != nil {
+			_ = result.Body.Close()
+		}
 	}
 	return nil, &objectstore.Error{Op: "get", Path: string(path), Err: errWrongAssumption}
 }

@@ -1,6 +1,7 @@
 package transfer
 
 import (
+	"errors"
 	"fmt"
 	"io/fs"
 	"path/filepath"
@@ -30,7 +31,11 @@ func (g *Guards) Object(code, format string, args ...any) error {
 
 // ObjectToEmpty is Object for a source without files. like names the mistake that it looks like.
 func (g *Guards) ObjectToEmpty(source, like string) error {
-	return g.Object(status.CodeEmptySource, "%s: is empty, like %s; nothing was removed. It has no file that is not excluded", source, like)
+	return &status.Error{
+		Status: status.Conflict, Op: g.Op, Code: status.CodeEmptySource,
+		Message: fmt.Sprintf("%s: is empty, like %s; nothing was removed. It has no file that is not excluded", source, like),
+		Err:     errors.New("to remove everything, set the option allowEmpty (AllowEmpty in Go)"), // the command names its flag instead
+	}
 }
 
 // NewRules parses the gitignore patterns of a transfer to or from a local directory, which may be empty. stored, if not nil,

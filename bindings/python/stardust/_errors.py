@@ -154,6 +154,11 @@ def _restore(status: int, code: str, operation: str, message: str) -> Error:
     return error_of(CError(status, code.encode(), operation.encode(), message.encode()))
 
 
+def snapshot_gone(cause: OSError) -> Error:
+    """Returns the error of a snapshot that another process cannot open again. A loader must not take it for a missing file."""
+    return _restore(NOT_FOUND, "forgotten", "snapshot", f"the snapshot cannot be opened in this process: {cause}")
+
+
 def invalid(message: str) -> Error:
     """Returns the error for an argument that cannot be handed to the library."""
     return _restore(INVALID_ARGUMENT, "", "", "invalid_argument: " + message)

@@ -170,6 +170,7 @@ def _prototypes() -> dict[str, list[Any]]:
         "db_as_of_name": [result, handle, text, out],
         "db_snapshot": [result, handle, out],
         "snapshot_revision": [result, handle, POINTER(c_int64)],
+        "snapshot_cursor": [result, handle, POINTER(c_int64)],
         "snapshot_prefetch": [result, handle, handle, POINTER(c_int64)],
         "snapshot_call": [result, handle, text, text, handle, out],
         "snapshot_export": [result, handle, c_int64, text, handle, watch],

@@ -22,8 +22,8 @@ from ._library import after_fork, c
 _POLL = 0.25  # seconds between two fetches
 _LEVELS = {"debug": logging.DEBUG, "info": logging.INFO, "warn": logging.WARNING, "error": logging.ERROR}
 
+# It has no NullHandler: a program that configures no logging must still see that a bucket has lost commits.
 _logger = logging.getLogger("stardust")
-_logger.addHandler(logging.NullHandler())
 
 
 class _LogPoller:

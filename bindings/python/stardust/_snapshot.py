@@ -11,7 +11,7 @@ from functools import partial
 from typing import IO, Any, BinaryIO, Literal, NoReturn, TextIO, cast, overload
 
 from ._calls import HELD_ELSEWHERE, document, done, integer, local_path, new_handle, number, parse, text, tree_path, value_of, write_options
-from ._errors import Error, invalid
+from ._errors import Error, invalid, snapshot_gone
 from ._file import open_file
 from ._library import c
 from ._opening import reopen_lock
@@ -196,16 +196,22 @@ class Snapshot(View):
         self._database, self._callbacks = database, database._callbacks
         self._downloads = database._downloads
         self._number = number(c.snapshot_revision, handle)
+        # A bucket may be restored or made anew under a running job, and then gives the number to another commit.
+        self._cursor = number(c.snapshot_cursor, handle) if self._downloads else self._number
 
     def __reduce_ex__(self, _: object) -> Any:
         held = HELD_ELSEWHERE if self._held[0] else (0, 0)
-        return object.__new__, (type(self),), {"_held": held, "_database": self._database, "_number": self._number, "_downloads": self._downloads}
+        state = {"_held": held, "_database": self._database, "_number": self._number, "_cursor": self._cursor, "_downloads": self._downloads}
+        return object.__new__, (type(self),), state
 
     def _reopen(self) -> None:
         with reopen_lock():
             if self._is_inherited():
                 self._callbacks = self._database._callbacks
-                self._handle = new_handle(c.db_as_of, self._database._live(), self._number)
+                try:
+                    self._handle = new_handle(c.db_as_of, self._database._live(), self._cursor)
+                except FileNotFoundError as error:
+                    raise snapshot_gone(error) from error
 
     def _end(self, handle: int) -> None:
         c.snapshot_release(handle)

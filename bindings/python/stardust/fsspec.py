@@ -108,7 +108,7 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
         self._revision: int | None = None
         if as_of is not None:
             with self._borrow(write=False) as db, db.as_of(as_of) as past:
-                self._revision = past.revision()
+                self._revision = past._cursor
 
     def __reduce__(self) -> tuple[Any, ...]:
         """Gives another process the same file and revision, whatever their names mean by then."""

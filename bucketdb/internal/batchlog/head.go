@@ -136,6 +136,9 @@ func (l *Log) Has(ctx context.Context, n int64) (bool, error) {
 	return err == nil, err
 }
 
+// maxBatches is more than any log can have. It ends a search that gets "found" for every number, as from a maintenance page.
+const maxBatches = 1 << 40
+
 // headNumber finds the number of the last batch by an exponential and then a binary search. It starts from known,
 // which is an existing batch or zero.
 func (l *Log) headNumber(ctx context.Context, known int64) (int64, error) {
@@ -147,6 +150,9 @@ func (l *Log) headNumber(ctx context.Context, known int64) (int64, error) {
 		}
 		if !ok {
 			break
+		}
+		if high-known >= maxBatches {
+			return 0, fmt.Errorf("%s has an answer for every name; something other than the store may be answering", l.store)
 		}
 		low = high
 	}

@@ -1,6 +1,7 @@
 package batchlog
 
 import (
+	"context"
 	"errors"
 	"testing"
 
@@ -28,6 +29,21 @@ func TestTheHeadTakesLogarithmicRequests(t *testing.T) {
 	l.script(func(string, objectstore.Path) storetest.Fault { requests++; return storetest.Fault{} })
 	if _, err := l.Head(t.Context()); err != nil || requests > 2*10+3 {
 		t.Errorf("%d requests, %v", requests, err)
+	}
+}
+
+// maintenancePage answers every request with the first batch.
+type maintenancePage struct{ objectstore.Store }
+
+func (s maintenancePage) Get(ctx context.Context, _ objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
+	return s.Store.Get(ctx, Path(1), options)
+}
+
+func TestTheSearchEndsIfEveryNumberIsFound(t *testing.T) {
+	l := newLog(t, 1)
+	l.store = maintenancePage{l.store}
+	if head, err := l.Head(t.Context()); err == nil || errors.Is(err, damage.Err) {
+		t.Errorf("%v, %v", head, err)
 	}
 }
 

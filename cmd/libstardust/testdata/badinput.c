@@ -92,6 +92,7 @@ static void every_call(uint64_t h, stardust_status want, char skip) {
 	}
 	if (skip != 's') {
 		FAILS(want, stardust_snapshot_revision(h, &number));
+		FAILS(want, stardust_snapshot_cursor(h, &number));
 		FAILS(want, stardust_snapshot_call(h, "objects", "get", document, &new_document));
 		FAILS(want, stardust_snapshot_export(h, 0, file, 0, NULL));
 		EXPECT(stardust_snapshot_release(h) == want);
@@ -155,6 +156,7 @@ static void null_pointers(void) {
 	FAILS(want, stardust_db_as_of(db, 0, NULL));
 	FAILS(want, stardust_db_snapshot(db, NULL));
 	FAILS(want, stardust_snapshot_revision(snapshot, NULL));
+	FAILS(want, stardust_snapshot_cursor(snapshot, NULL));
 	FAILS(want, stardust_snapshot_call(snapshot, NULL, NULL, document, &other));
 	FAILS(want, stardust_snapshot_call(snapshot, "objects", "get", document, NULL));
 	FAILS(want, stardust_snapshot_export(snapshot, 0, NULL, 0, NULL));

@@ -6,6 +6,7 @@ import json
 import multiprocessing
 import os
 import pickle
+import shutil
 import signal
 import subprocess
 import sys
@@ -151,7 +152,7 @@ def test_credentials_that_only_read_are_enough(url):
     with stardust.Database(url, outage_timeout=FOREVER) as db:
         assert db.read_bytes("/large") == LARGE
         assert not [request for request in line("requests") if request.startswith("PUT")]
-        with pytest.raises(stardust.Error, match="not_written"):
+        with pytest.raises(PermissionError, match="access_denied"):
             db.write_text("/new", "")
         assert not db.exists("/new")
 
@@ -241,6 +242,60 @@ def test_a_forgotten_file_never_looks_missing(url, new_machine):
     with pytest.raises(stardust.Error, match="forgotten") as failure:
         past.get_mapper().get("large")
     assert not isinstance(failure.value, FileNotFoundError)
+
+
+def test_a_worker_does_not_take_a_forgotten_snapshot_for_missing_files(url):
+    with stardust.Database(url) as db:
+        with db.snapshot() as past:
+            given = pickle.dumps(past)
+        db.write_text("/large", "")
+        db.forget(keep_last=1)
+    with pytest.raises(stardust.Error, match="forgotten") as failure:
+        pickle.loads(given).read_bytes("/data/0")
+    assert not isinstance(failure.value, FileNotFoundError)
+
+
+def test_a_snapshot_does_not_read_the_database_that_took_its_place(new_machine, tmp_path):
+    new_machine()
+    url = (tmp_path / "bucket").as_uri()
+    with stardust.Database(url, create=True) as db:
+        revision = db.write_text("/a", "first")["revision"]
+        with db.snapshot() as past:
+            snapshot = pickle.dumps(past)
+        files = StardustFileSystem(database=url, as_of=revision)
+    files.invalidate_cache()
+    shutil.rmtree(tmp_path / "bucket")
+    with stardust.Database(url, create=True) as db:
+        assert db.write_text("/a", "other")["revision"] == revision
+    with pytest.raises(stardust.Error, match="forgotten"):
+        pickle.loads(snapshot).read_text("/a")
+    with pytest.raises(ValueError, match="forgotten"):
+        files.cat_file("a")
+
+
+def test_a_program_without_logging_is_told_of_lost_commits(new_machine, tmp_path):
+    new_machine()
+    url = (tmp_path / "bucket").as_uri()
+    with stardust.Database(url, create=True) as db:
+        db.write_text("/a", "kept")
+        shutil.copytree(tmp_path / "bucket", tmp_path / "copy")
+        db.write_text("/b", "lost")
+    shutil.rmtree(tmp_path / "bucket")
+    (tmp_path / "copy").rename(tmp_path / "bucket")
+    program = subprocess.run([sys.executable, "-c", f"import stardust; stardust.Database({url!r}).close()"], check=True, capture_output=True, text=True)
+    assert "the bucket lacks commits that it had before" in program.stderr
+
+
+def test_the_404_of_a_gateway_proves_nothing(url):
+    with stardust.Database(url) as db:
+        assert db.exists("/large")
+        line("mode/not-found")
+        for call in (lambda: db.exists("/large"), lambda: stardust.Database(url)):
+            with pytest.raises(stardust.Error, match="not one of S3") as failure:
+                call()
+            assert not isinstance(failure.value, FileNotFoundError)
+        line("mode/pass")
+        assert db.exists("/large")
 
 
 def test_django_stores_in_a_bucket_and_keeps_its_credentials_out_of_migrations(url):

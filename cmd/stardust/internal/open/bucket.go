@@ -52,7 +52,7 @@ func (o *Opener) openBucket(ctx context.Context, text string, options *stardust.
 		err = fullCacheError(err)
 	}
 	if err != nil {
-		return nil, openingError(text, AdviseOnNoDatabase(err, ""))
+		return nil, openingError(text, o.AdviseOnNoDatabase(err, ""))
 	}
 	db := new(Database)
 	o.adopt(ctx, db, opened.Replica, opened.Store, opened.Close)
@@ -89,14 +89,18 @@ func (o *Opener) bucketWarning(at Remote) func(error) {
 
 // AdviseOnNoDatabase says what to do about bucketdb.ErrNoDatabase, and returns other errors as they are. file is the
 // database file that was meant to replicate the missing database, or empty.
-func AdviseOnNoDatabase(err error, file string) error {
+func (o *Opener) AdviseOnNoDatabase(err error, file string) error {
+	create := "stardust create"
+	if o.Keys.Encrypt || o.Keys.Given() {
+		create += " --encrypt"
+	}
 	switch {
 	case !errors.Is(err, bucketdb.ErrNoDatabase):
 		return err
 	case file != "" && Exists(file):
-		return fmt.Errorf("%w; check the URL, or make one with stardust create, or from %s with stardust push", err, ui.Quote(file))
+		return fmt.Errorf("%w; check the URL, or make one with %s, or from %s with stardust push", err, create, ui.Quote(file))
 	}
-	return fmt.Errorf("%w; check the URL, or make one with stardust create", err)
+	return fmt.Errorf("%w; check the URL, or make one with %s", err, create)
 }
 
 // CreateBucket makes an empty database at a URL, with the keys that the flags name. With --plain, this
