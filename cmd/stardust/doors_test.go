@@ -107,7 +107,7 @@ func TestTheDoorsCatchPlantedBugs(t *testing.T) {
 			File: root + "internal/gateway/server/link.go", Right: "link.At != 0 && !state.gone", Wrong: "false && !state.gone",
 		},
 		"the state shared with a replica goes": {
-			File: root + "internal/db/engine/pins.go", Right: "if !detached.includes(b) {", Wrong: "if false {",
+			File: root + "internal/db/engine/pins.go", Right: "!isUpstream && !detached.includes(b)", Wrong: "!isUpstream && false",
 		},
 		"a purge leaves upload parts": {
 			File: root + "internal/db/engine/forget.go", Right: "			rows = append(rows, p.ID)\n", Wrong: "			_ = p\n",

@@ -43,6 +43,7 @@ func TestALinkShowsNoEarlierVersionOrName(t *testing.T) {
 }
 
 func TestALinkOpensOnlyItsOwnDatabase(t *testing.T) {
+	need.NotOnWindows(t, need.NoGuests)
 	need.NoRace(t)
 	t.Parallel()
 	public := newProgram(t)
