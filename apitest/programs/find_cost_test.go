@@ -80,6 +80,7 @@ func TestAQueryReadsAboutAsManyRowsAsItsAnswerNeeds(t *testing.T) {
 		"the first sorted page":    {find(tree, "/docs", nil, o{OrderBy: "-n", Limit: 10}), 10, 1},
 		"the last sorted page":     {find(tree, "/docs", f{"n": f{"$gte": 0}}, o{OrderBy: "-n", Limit: 50, After: nearEnd}), 10, 2},
 		"a count of a tenth":       {count("/docs", f{"status": 3}), files / 10, 5},
+		"a count by a member":      {count("/docs", f{"scan.dpi": f{"$lt": rare / 2}}), files / 2, 5},
 		"a count in a folder":      {count("/docs/3", f{"labels": "paid"}), 100, 20},
 		"facets of an owner": {func() (int64, error) {
 			facets, err := tree.Facets("labels", "/docs", f{"owner": "u5"}, nil)

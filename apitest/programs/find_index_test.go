@@ -113,6 +113,29 @@ func TestADotReachesIntoAnObject(t *testing.T) {
 	}
 }
 
+// The files are so many that a count takes the index.
+func TestACountByADotFollowsTheWayThatCountsInEachFile(t *testing.T) {
+	t.Parallel()
+	const files = 500
+	for _, c := range []struct{ usual, twofold string }{
+		{"a {b {c 1}}", `"a.b.c" 2, a {b {c 1}}`},
+		{"a {b {c 1}}", `"a.b" {c 2}, a {b {c 1}}`},
+		{"a {b {c 1}}", `a {"b.c" 2, b {c 1}}`},
+		{"a [{b {c 1}}]", `a [{"b.c" 2, b {c 1}}]`},
+		{`"a.b.c" 1`, `"a.b.c" 2, a {b {c 1}}`},
+	} {
+		_, tree := openAt(t, newPath(t), nil)
+		putAll(t, tree, manyFiles(files, func(int) string { return c.usual })...)
+		wantCount(t, tree, stardust.Filter{"a.b.c": 1}, files)
+		putAll(t, tree, "/twofold", c.twofold)
+		wantCount(t, tree, stardust.Filter{"a.b.c": 1}, files)
+		facets, err := tree.Facets("a.b.c", "/", nil, nil)
+		if got := fmt.Sprint(facets, err); got != "[{1 500} {2 1}] <nil>" {
+			t.Errorf("%s: %s", c.twofold, got)
+		}
+	}
+}
+
 func TestAnEraseLeavesNoValueInAnIndex(t *testing.T) {
 	t.Parallel()
 	for _, isAbandoned := range []bool{false, true} {

@@ -177,13 +177,13 @@ const unknownCount = math.MaxInt64
 // matches. It returns nil after an error, since a damaged index is not needed.
 func (p *facetPass) allValuesIfCheaper(s *Search, matches int64) *indexedValues {
 	nodes, err := s.tree.estimateNodes()
-	if err != nil || hasDot(p.attribute) { // see valueList
+	if err != nil {
 		return nil
 	}
 	most := min(matches, nodes) * costOfSeek
 	values, unlisted, err := s.valuesOf(p.attribute, p.countedKeys(), most)
 	listed, errListed := values.costOfTerms(p.terms(), 0, most-unlisted)
-	if err != nil || errListed != nil || unlisted+listed > most {
+	if err != nil || errListed != nil || values.isAmbiguous || unlisted+listed > most {
 		return nil
 	}
 	return values

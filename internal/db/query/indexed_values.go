@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"slices"
+	"strings"
 
 	"github.com/stardustdb/stardust/internal/base/dust"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
@@ -22,6 +23,9 @@ type indexedValues struct {
 	name   string
 	outer  []string // the attributes in which the name may lie
 	scans  bool     // all values are unlisted
+	// isAmbiguous is true if a node may have the name in two ways, such as an attribute and a member. Only one of them
+	// counts, so a term then yields only candidates.
+	isAmbiguous bool
 	// unlisted has the nodes with unlisted values, apart from the edited ones. It is nil until it is needed.
 	unlisted *entitySet
 	// priced is about how many entities the terms have whose cost was asked for.
@@ -67,7 +71,27 @@ func (x *indexedValues) costBesideIndex(most int64) (int64, error) {
 		_, oversized, failed := s.tree.tables.CountRuns(oversizedTerm(name), most/costOfSeek+1)
 		sum, err = sum+costOfSeek*oversized, cmp.Or(err, failed)
 	}
+	if err == nil && hasDot(x.name) {
+		x.isAmbiguous, err = x.mayLieInTwoWays()
+	}
 	return sum, err
+}
+
+// mayLieInTwoWays reports whether some attribute or member has a dot of the name in its own, and some attribute is an
+// array or an object into which the name reaches.
+func (x *indexedValues) mayLieInTwoWays() (_ bool, err error) {
+	isListed := func(terms valuekey.Range) bool {
+		runs, _, failed := x.search.tree.tables.CountRuns(terms, 1)
+		err = cmp.Or(err, failed)
+		return runs > 0
+	}
+	isDotted := func(name string) bool { return isListed(valuekey.Only(valuekey.PlaceOf(name).Dotted())) }
+	isContainer := func(name string) bool {
+		place := valuekey.PlaceOf(name)
+		return isListed(place.TermsOf(valuekey.Arrays())) || isListed(place.TermsOf(valuekey.Objects()))
+	}
+	mayLie := strings.Count(x.name, ".") > maxDots || slices.ContainsFunc(x.outer, isDotted) && slices.ContainsFunc(x.outer[1:], isContainer)
+	return mayLie, err
 }
 
 func oversizedTerm(name string) valuekey.Range {

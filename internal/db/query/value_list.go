@@ -13,8 +13,7 @@ import (
 // valueList lists the nodes in which a name stands for an accepted value.
 //
 // A scalar's term mostly tells whether it is accepted. The term of an element or a member only makes its node a
-// candidate, unless the condition is one plain test. So does every term of a name with a dot, since a node may have both an
-// attribute of that name and a member.
+// candidate, unless the condition is one plain test. So does every term of an ambiguous name; see [indexedValues].
 type valueList struct {
 	name    string
 	accepts func(dust.Value) bool
@@ -61,7 +60,7 @@ func offersFor(clause *filter, isExact bool) []offer {
 			l = new(*l)
 			offers = append(offers, offer{list: l, clause: clause})
 		}
-		l.terms, l.goesByElement = terms, isPlain && len(c.tests) == 1
+		l.terms, l.goesByElement = terms, isPlain && len(c.tests) == 1 && terms != nil
 	}
 	return offers
 }
@@ -153,7 +152,7 @@ func (l *valueList) cost(s *Search, most int64) (sum int64, err error) {
 	scalars, others := l.termsToRead()
 	add := func(terms valuekey.Set, isDecided bool) {
 		perEntity := int64(0)
-		if l.isExact && (!isDecided || hasDot(l.name)) {
+		if l.isExact && (!isDecided || l.values.isAmbiguous) {
 			perEntity = costOfSeek
 		}
 		if err == nil && sum <= most {
@@ -206,10 +205,10 @@ func (l *valueList) judge(place valuekey.Place, term string) (mayBeAccepted, isS
 	key, isElement, isOwn := place.KeyIn(term)
 	switch {
 	case isOwn && !isElement && l.goesByKey:
-		return true, !hasDot(l.name)
+		return true, !l.values.isAmbiguous
 	case !isOwn, valuekey.IsCut(key), !valuekey.Scalars().Contains(key), isElement && !l.goesByElement:
 		return true, false
 	}
 	text, isText := valuekey.Text(key)
-	return !isText || !l.examinesTexts || l.accepts(dust.NewString(text)), !hasDot(l.name)
+	return !isText || !l.examinesTexts || l.accepts(dust.NewString(text)), !l.values.isAmbiguous
 }

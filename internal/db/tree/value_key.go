@@ -2,6 +2,7 @@ package tree
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/stardustdb/stardust/internal/base/dust"
 	"github.com/stardustdb/stardust/internal/storage/valuekey"
@@ -46,6 +47,9 @@ func Terms(attribute string, json []byte) []string {
 	if err != nil || len(terms) > maxTerms { // a query examines an oversized value, and so reports a malformed one
 		return []string{place.Oversized()}
 	}
+	if strings.Contains(attribute, ".") {
+		terms = append(terms, place.Dotted())
+	}
 	slices.Sort(terms)
 	return slices.Compact(terms)
 }
@@ -63,6 +67,9 @@ func AppendTerms(terms []string, place valuekey.Place, value dust.Value) []strin
 	}
 	for _, m := range value.Members() {
 		terms = AppendTerms(terms, place.Member(m.Name), m.Value)
+		if strings.Contains(m.Name, ".") {
+			terms = append(terms, place.Member(m.Name).Dotted())
+		}
 	}
 	return terms
 }

@@ -15,7 +15,7 @@ const (
 	maxTermPath = 32  // a longer path is replaced by the start of its SHA-256
 	MaxTermKey  = 128 // a longer key is cut
 	// The byte after the path. Each sorts before the first letter of any key.
-	markOversized, markElement = "\x00", "\x01"
+	markOversized, markElement, markDotted = "\x00", "\x01", "\x02"
 )
 
 // Place is an attribute, or a member within an attribute's value. It goes by its path, in which dots join the names. So
@@ -62,6 +62,9 @@ func (p Place) Term(key string) string { return p.Prefix() + key[:min(len(key), 
 
 // Oversized returns the term of an attribute whose value is too large to have terms for its elements and members.
 func (p Place) Oversized() string { return p.name + markOversized }
+
+// Dotted returns the term of an attribute or member that has a dot in its own name.
+func (p Place) Dotted() string { return p.name + markDotted }
 
 // TermsOf returns a range that has the term of every value at p whose key lies in keys. Of the other values, it has only
 // terms for which [IsCut] holds.
