@@ -233,7 +233,7 @@ func (n *nights) mayPurge(machine, db string) {
 	code, _, said := n.try(machine, "forget", db, "--path", "/"+machine+"/"+top, "--compact")
 	// A file in the trash has earlier versions where it came from, and a replay leaves the diverged file.
 	mayStay := top == ".Trash" || strings.Contains(said, "was set aside")
-	if code != 0 && (!mayStay || !strings.HasSuffix(said, "other place\n") && !strings.HasSuffix(said, "other places\n")) {
+	if code != 0 && (!mayStay || !strings.Contains(said, "the purge is done, but some of the data stays in")) {
 		n.failf("stuck: exit code %d", code)
 	}
 	n.drop(machine, top, n.backupsOf(machine))
