@@ -156,6 +156,20 @@ func TestContentIsDownloadedOnceForAllSlots(t *testing.T) {
 	})
 }
 
+func TestAnExportFillsOnlyACacheThatWasGivenASize(t *testing.T) {
+	const files = 8
+	for _, size := range []int64{0, 1 << 30} {
+		m := newSlotMachine(t, files)
+		m.size = size
+		r := m.open(true)
+		_, err := r.Tree().Export(t.Context(), "/", t.TempDir(), nil)
+		must(t, err, r.Close())
+		if stored := m.storedBytes(); (stored >= files*slotFileSize) != (size > 0) {
+			t.Errorf("with the size %d, an export leaves %d bytes in the cache", size, stored)
+		}
+	}
+}
+
 func TestTheSlotsKeepOneLimit(t *testing.T) {
 	need.NotOnWindows(t, "a file's length there includes its holes")
 	synctest.Test(t, func(t *testing.T) {

@@ -30,7 +30,7 @@ type Share struct {
 	// Bound returns how many bytes the file's content may take now. It may be called concurrently.
 	Bound func() int64
 	// MostKept, if positive, is the number of fetched bytes after which no more are stored. A job that reads more than
-	// the cache holds would otherwise write all of that to the disk, only to evict it.
+	// the cache holds would otherwise write all of that to the disk, only to evict it. See also [Keeper.KeepsBulkReads].
 	MostKept int64
 }
 
@@ -85,6 +85,16 @@ func (d *DB) NewKeeper(confirm Confirm, problem func(error)) *Keeper {
 
 // SetShare makes the file a part of a shared cache.
 func (k *Keeper) SetShare(s *Share) { k.share.Store(s) }
+
+// KeepsBulkReads reports whether the content of a job such as an export is worth adding. With a Share.MostKept it is not:
+// the cache would hold only the job's beginning, and storing small files costs as much as restoring them. k may be nil.
+func (k *Keeper) KeepsBulkReads() bool {
+	if k == nil {
+		return false
+	}
+	s := k.share.Load()
+	return s == nil || s.MostKept <= 0
+}
 
 func (k *Keeper) hasKeptEnough() bool {
 	s := k.share.Load()
