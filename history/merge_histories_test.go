@@ -1,6 +1,7 @@
 package history_test
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -219,6 +220,16 @@ func (p *played) branch(origin *line) *line {
 	return l
 }
 
+// mergeAsAdvised merges. If a skipped name is taken for a pattern, it says that it means the one at the top.
+func (p *played) mergeAsAdvised(source, target *line, options history.MergeOptions) (history.Merged, error) {
+	merged, err := history.Merge(p.Context(), p.db, source.path, target.path, options)
+	if err == nil || !strings.Contains(err.Error(), fmt.Sprintf("%q if you mean", "./"+cmp.Or(options.Skip...))) {
+		return merged, err
+	}
+	options.Skip = slices.Concat([]string{"./" + options.Skip[0]}, options.Skip[1:])
+	return history.Merge(p.Context(), p.db, source.path, target.path, options)
+}
+
 // merge merges one line into another, in one of several ways, and reports whether the target has it all afterwards.
 func (p *played) merge(source, target *line) bool {
 	options, head, targetHead := history.MergeOptions{}, p.committed(source), p.committed(target)
@@ -235,7 +246,7 @@ func (p *played) merge(source, target *line) bool {
 		options.Skip = p.withRenames(head, targetHead, []string{[]string{"a", "d", "d/b"}[p.random.IntN(3)]})
 	}
 	p.Logf("merge %s %s %+v", source.path, target.path, options)
-	merged, err := history.Merge(p.Context(), p.db, source.path, target.path, options)
+	merged, err := p.mergeAsAdvised(source, target, options)
 	conflicts, hasConflicts := errors.AsType[*history.ConflictError](err)
 	if hasConflicts {
 		p.outcomes["conflict"]++
@@ -244,7 +255,7 @@ func (p *played) merge(source, target *line) bool {
 		}
 		options.Skip = p.withRenames(head, targetHead, append(options.Skip, conflicts.Paths()...))
 		p.Log("skip", options.Skip)
-		merged, err = history.Merge(p.Context(), p.db, source.path, target.path, options)
+		merged, err = p.mergeAsAdvised(source, target, options)
 	}
 	if err != nil {
 		p.outcomes[codeOf(err)]++

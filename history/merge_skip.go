@@ -3,6 +3,7 @@ package history
 // The option Skip of a merge, which takes paths and no patterns.
 
 import (
+	"fmt"
 	"path"
 	"slices"
 	"strings"
@@ -39,13 +40,17 @@ func (p *mergePlan) refuseSkippedPatterns(changed []string) error {
 		if slices.ContainsFunc([]side{p.head, p.base, {tree: p.graph.committed, path: p.target}}, has) {
 			continue
 		}
-		given, pattern := p.options.Skip[i], at
+		given, pattern, otherwise := p.options.Skip[i], at, ""
 		if !strings.Contains(strings.TrimSuffix(given, "/"), "/") { // as in .gitignore, a name matches in any directory
 			pattern = "/**" + at
+			if !strings.ContainsAny(given, "*?[{") {
+				otherwise = fmt.Sprintf(", or %q if you mean only the one at the top", "./"+given)
+			}
 		}
 		for _, path := range changed {
 			if doublestar.ValidatePattern(pattern) && doublestar.MatchUnvalidated(pattern+"/**", path) {
-				return invalidArgumentError("skip takes whole paths and no patterns, so %q would not leave out %q; skip that path instead", given, path[1:])
+				const format = "skip takes whole paths and no patterns, so %q would not leave out %q; skip that path instead%s"
+				return invalidArgumentError(format, given, path[1:], otherwise)
 			}
 		}
 	}
