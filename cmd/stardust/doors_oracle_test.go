@@ -146,11 +146,14 @@ func (m *model) mustStay(r rules, window time.Duration) map[int64]string {
 			days[day] = true
 		}
 	}
-	count("all", m.byTime(func(s *state) bool { return s.endsRun }))
+	countInBothOrders := func(of string, isRun func(*state) bool) {
+		count(of, m.byTime(isRun))
+		count(of, slices.DeleteFunc(slices.Clone(m.states), func(s *state) bool { return !isRun(s) }))
+	}
+	countInBothOrders("all", func(s *state) bool { return s.endsRun })
 	for _, one := range m.states {
-		runs := m.byTime(func(s *state) bool { return s.series == one.series })
 		if one.series != "" && (one.putPath == "" || m.puts[one.putPath] > 1) {
-			count(one.series, runs)
+			countInBothOrders(one.series, func(s *state) bool { return s.series == one.series })
 		}
 	}
 	all := m.byTime(func(*state) bool { return true })
