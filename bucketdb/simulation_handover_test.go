@@ -58,6 +58,7 @@ type supervised struct {
 	requestsUntilMishap atomic.Int64 // zero or less means that none is due
 	mishap              mishap
 	starts              atomic.Int64 // of its service
+	startsAtMishap      atomic.Int64
 	lastErr             atomic.Pointer[error]
 	stop                func()
 }
@@ -93,6 +94,10 @@ func simulateHandover(r *rollout, seed uint64) {
 
 	winner := next
 	if victim == next && victim.mishap == lostForGood && next.line.down.Load() {
+		winner = old
+	}
+	// A new machine that falls silent after the handover counts as dead. The old one may then take the database, and keeps it.
+	if victim == next && victim.mishap == longCut && next.startsAtMishap.Load() > 0 && old.starts.Load() > 1 {
 		winner = old
 	}
 	settled, starts := time.Now(), old.starts.Load()+next.starts.Load()
@@ -167,6 +172,7 @@ func (m *supervised) runOnce(ctx context.Context) error {
 
 func (m *supervised) suffer(kill func()) (fault storetest.Fault) {
 	m.t.Logf("%s: the mishap", time.Now().Format(time.TimeOnly))
+	m.startsAtMishap.Store(m.starts.Load())
 	switch m.mishap {
 	case answerLost:
 		fault.After = objectstore.Transient(errCut, 0)

@@ -145,6 +145,7 @@ type world struct {
 	t        *testing.T
 	seed     int
 	random   *rand.Rand
+	drawing  sync.Mutex // a call that was let go draws too, while other calls of its process wait
 	names    *rand.ChaCha8
 	raw      objectstore.Store
 	inner    objectstore.Store // raw, decrypted
@@ -250,7 +251,11 @@ func (w *world) count(what string, n int) {
 	w.totals[what] += n
 }
 
-func (w *world) draw(n int) int { return w.random.IntN(n) }
+func (w *world) draw(n int) int {
+	w.drawing.Lock()
+	defer w.drawing.Unlock()
+	return w.random.IntN(n)
+}
 
 func (w *world) fail(format string, args ...any) {
 	if w.keep {
