@@ -305,6 +305,25 @@ func TestARefusedWriteGivesItsRoomBack(t *testing.T) {
 	kit.Must(t, checkClean(v.db), v.db.Close())
 }
 
+func TestAnEraseOnAFullVolumeNeedsNoRoomForTheCopiesOfSmallFiles(t *testing.T) {
+	need.Ask(t, need.Mount)
+	need.NoRace(t)
+	v := newVolume(t, 0, "tmpfs")
+	v.open()
+	v.storeVideos()
+	const files, size = 110, 2000
+	for i := range uint64(files) {
+		kit.Must(t, errorOf(v.db.Tree().WriteFile(fmt.Sprint("/small", i), noise.Bytes(i, size), nil)))
+	}
+	kit.Must(t, errorOf(access.Engine(v.db).Catalog.WithEmptyWAL(t.Context(), func() error { return nil })))
+	v.leaveFree(0)
+	kit.Must(t, v.db.Close()) // which has no room to delete the copies either
+	v.leaveFree(files * size * 3 / 4)
+	v.open()
+	v.eraseVideos()
+	kit.Must(t, checkClean(v.db), v.db.Close())
+}
+
 func TestAForgetOnAFullVolumeTakesSmallerSteps(t *testing.T) {
 	need.Ask(t, need.Mount)
 	need.NoRace(t)

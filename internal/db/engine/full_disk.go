@@ -21,7 +21,8 @@ func (e *Engine) ReserveDiskSpace() {
 
 // retryWithDiskReserve calls write, which must be a write that frees space. If the disk is full, it releases the disk
 // reserve, the file's free space, SQLite's WAL and the spare pages, and calls write again. If that is not enough, it
-// tries once more without the element index, of which a removal can rewrite a page for each label.
+// tries without the copies of fast commits, which such a write has to delete, and then without the indexes, of which a
+// removal can rewrite a page for each label.
 func (e *Engine) retryWithDiskReserve(write func() error) error {
 	err := write()
 	if !isDiskFull(err) {
@@ -36,14 +37,13 @@ func (e *Engine) retryWithDiskReserve(write func() error) error {
 		return err
 	}
 	err = write()
-	if !isDiskFull(err) {
-		return err
+	for _, drop := range []func() bool{e.dropFastCommitCopiesInSteps, e.dropIndexes} {
+		if isDiskFull(err) && drop() {
+			_ = e.emptyWAL() // as above
+			err = write()
+		}
 	}
-	if !e.dropIndexes() {
-		return err
-	}
-	_ = e.emptyWAL() // as above
-	return write()
+	return err
 }
 
 // retryWithUnusedSpace calls write. If the disk is full, it gives back the space that the file does not use, and calls
