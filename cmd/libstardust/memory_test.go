@@ -116,7 +116,13 @@ func TestTheLibraryUnderAddressSanitizer(t *testing.T) {
 	need.BeforeRelease(t)
 	need.Ask(t, need.GCCSanitizers)
 	library := filepath.Join(t.TempDir(), "libstardust.so")
-	run(t, "go", "build", "-asan", "-buildmode=c-shared", "-o", library, ".")
+	// Go takes a compiler for GCC only if its version begins with "gcc", and some builds of GCC begin with their target.
+	compiler := filepath.Join(t.TempDir(), "cc")
+	const script = "#!/bin/sh\nif [ \"$1\" = --version ]; then printf 'gcc: '; fi\nexec gcc \"$@\"\n"
+	if err := os.WriteFile(compiler, []byte(script), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	run(t, "env", "CC="+compiler, "go", "build", "-asan", "-buildmode=c-shared", "-o", library, ".")
 	program := filepath.Join(t.TempDir(), "tests")
 	run(t, "gcc", append(append(sanitizers(), programs()...), "-D_GNU_SOURCE", "-I", ".", library, "-lpthread", "-o", program)...)
 	for _, name := range []string{"examples", "badinput", "features", "paths", "signals", "disk", "threads=300"} {
