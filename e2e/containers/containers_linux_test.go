@@ -59,7 +59,7 @@ func TestAJobFitsASmallContainerWithAReadOnlyRootAndNoHome(t *testing.T) {
 		# A small service keeps 64 MiB beside each of the two pushes.
 		dd if=/dev/zero bs=64M count=1 2>/dev/null | sleep 900 &
 		$stardust push app.stardust s3://apps/pushed
-		$stardust create s3://apps/replicated
+		TMPDIR=$PWD $stardust create s3://apps/replicated
 		$stardust replicate app.stardust s3://apps/replicated --stop-timeout 10m -- true
 		kill $!
 
