@@ -145,7 +145,7 @@ type world struct {
 	t        *testing.T
 	seed     int
 	random   *rand.Rand
-	drawing  sync.Mutex // a call that was let go draws too, while other calls of its process wait
+	drawing  sync.Mutex // guards draw, which a released Get calls beside the scheduler
 	names    *rand.ChaCha8
 	raw      objectstore.Store
 	inner    objectstore.Store // raw, decrypted

@@ -220,7 +220,7 @@ func (p *played) branch(origin *line) *line {
 	return l
 }
 
-// mergeAsAdvised merges. If a skipped name is taken for a pattern, it says that it means the one at the top.
+// mergeAsAdvised merges. If the first skipped name is refused as a pattern, it retries with "./" before it, as the error advises.
 func (p *played) mergeAsAdvised(source, target *line, options history.MergeOptions) (history.Merged, error) {
 	merged, err := history.Merge(p.Context(), p.db, source.path, target.path, options)
 	if err == nil || !strings.Contains(err.Error(), fmt.Sprintf("%q if you mean", "./"+cmp.Or(options.Skip...))) {

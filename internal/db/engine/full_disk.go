@@ -21,8 +21,8 @@ func (e *Engine) ReserveDiskSpace() {
 
 // retryWithDiskReserve calls write, which must be a write that frees space. If the disk is full, it releases the disk
 // reserve, the file's free space, SQLite's WAL and the spare pages, and calls write again. If that is not enough, it
-// tries without the copies of fast commits, which such a write has to delete, and then without the indexes, of which a
-// removal can rewrite a page for each label.
+// makes the write smaller, and retries after each of two steps. First it deletes the copies of fast commits, which the
+// write would otherwise delete all at once. Then it drops the indexes, of which a removal can rewrite a page for each label.
 func (e *Engine) retryWithDiskReserve(write func() error) error {
 	err := write()
 	if !isDiskFull(err) {

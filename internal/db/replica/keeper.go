@@ -86,8 +86,8 @@ func (d *DB) NewKeeper(confirm Confirm, problem func(error)) *Keeper {
 // SetShare makes the file a part of a shared cache.
 func (k *Keeper) SetShare(s *Share) { k.share.Store(s) }
 
-// KeepsBulkReads reports whether the content of a job such as an export is worth adding. With a Share.MostKept it is not:
-// the cache would hold only the job's beginning, and storing small files costs as much as restoring them. k may be nil.
+// KeepsBulkReads reports whether the content of a job such as an export is to be stored in the file. It is not if
+// Share.MostKept is set: such a reader rarely repeats the job, and storing small files slows it by half. k may be nil.
 func (k *Keeper) KeepsBulkReads() bool {
 	if k == nil {
 		return false
