@@ -2,7 +2,7 @@
 # Installs what the tests run beside Go, pinned by the project's own files:
 #
 #   - the S3 server versitygw and the tests that it brings, and fake-gcs-server, an emulator of Google Cloud
-#     Storage, into bin/ (tools/versitygw/go.mod, tools/fakegcs/go.mod)
+#     Storage, into bin/ (tools/versitygw/go.mod, tools/s3suite/go.mod, tools/fakegcs/go.mod)
 #   - nfpm, which makes the .deb and the .rpm, into bin/ (tools/nfpm/go.mod)
 #   - SlateDB, the AWS SDK for JavaScript, koffi, and Azurite, an emulator of Azure
 #     Blob Storage, what compiles the TypeScript client, Jest, Express and eslint, by npm ci (package-lock.json)
@@ -183,7 +183,7 @@ oldest_python() {
 
 servers() {
 	build versitygw versitygw github.com/versity/versitygw/cmd/versitygw
-	build versitygw versitygw-suite ./suite
+	build s3suite versitygw-suite .
 	build fakegcs fake-gcs-server github.com/fsouza/fake-gcs-server
 	build nfpm nfpm github.com/goreleaser/nfpm/v2/cmd/nfpm
 }

@@ -37,7 +37,7 @@ func required(t *testing.T, folder string) map[string]string {
 func TestServersForTestsShareOurVersions(t *testing.T) {
 	need.Ask(t, need.Go)
 	ours := required(t, "")
-	for _, folder := range []string{"tools/versitygw", "tools/fakegcs"} {
+	for _, folder := range []string{"tools/versitygw", "tools/s3suite", "tools/fakegcs"} {
 		shared := 0
 		for path, version := range required(t, folder) {
 			own, both := ours[path]

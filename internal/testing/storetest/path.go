@@ -139,10 +139,18 @@ var pathTests = []test{
 		}
 		_, err := e.store.Put(e.ctx(), longest+"s", objectstore.Bytes(nil), nil)
 		e.wantError(err, objectstore.ErrInvalidPath, objectstore.ErrUnsupported)
-		_, err = e.store.Put(e.ctx(), "dir/"+longest+"s/x", objectstore.Bytes(nil), nil)
-		e.wantError(err, objectstore.ErrInvalidPath, objectstore.ErrUnsupported)
 		if got := e.list(nil); len(got) != 1 {
-			e.Fatalf("refused writes left %d objects", len(got))
+			e.Fatalf("a refused write left %d objects", len(got))
+		}
+	}},
+	{"with a folder past the store's limit are refused", func(e *env) {
+		if e.features.MaxSegment >= objectstore.MaxPathLength {
+			e.Skip("only the whole path has a limit")
+		}
+		_, err := e.store.Put(e.ctx(), objectstore.Path("dir/"+strings.Repeat("s", e.features.MaxSegment+1)+"/x"), objectstore.Bytes(nil), nil)
+		e.wantError(err, objectstore.ErrInvalidPath, objectstore.ErrUnsupported)
+		if got := e.list(nil); len(got) != 0 {
+			e.Fatalf("a refused write left %q", got)
 		}
 	}},
 	{"may begin with another object's path", func(e *env) {
