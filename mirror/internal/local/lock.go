@@ -78,11 +78,8 @@ func FindRefusal(fs vfs.FS, name, identity string, adopt bool) *RefusedError {
 // checkOwner returns a RefusedError unless a directory whose LOCK file contains data may mirror the remote called
 // identity.
 func checkOwner(fs vfs.FS, data []byte, name, identity string, adopt bool) error {
-	switch {
-	case isBlank(data) && adopt:
-		return nil
-	case isBlank(data):
-		return checkNoCopies(fs, name, identity)
+	if isBlank(data) {
+		return checkUnclaimed(fs, name, identity, adopt)
 	}
 	var doc lockDocument
 	switch err := json.Unmarshal(data, &doc); {
@@ -97,18 +94,51 @@ func checkOwner(fs vfs.FS, data []byte, name, identity string, adopt bool) error
 	return nil
 }
 
-// checkNoCopies returns a RefusedError if the directory contains object files. It is called when the LOCK file is
-// empty, so that the remote of such files is unknown.
-func checkNoCopies(fs vfs.FS, name, identity string) error {
-	for file, err := range fs.List(filepath.Dir(name)) {
+// checkUnclaimed checks a directory whose LOCK file is empty. If it has copies, their remote is unknown, so it is
+// refused unless adopt is set. If it has none, it is refused if the mirror would replace a file of the user's.
+func checkUnclaimed(fs vfs.FS, name, identity string, adopt bool) error {
+	dir := filepath.Dir(name)
+	var foreign string
+	for file, err := range fs.List(dir) {
 		if err != nil {
 			return WrapError("list the directory", "", err)
 		}
-		if kind, _, _ := Classify(file.Name); file.Regular && kind == ObjectFile {
+		switch kind, _, _ := Classify(file.Name); {
+		case !file.Regular:
+		case kind == ObjectFile && adopt:
+			return nil
+		case kind == ObjectFile:
 			return &RefusedError{Message: fmt.Sprintf("%s does not say which remote the directory's copies come from; choose another directory, or give the identity %q if they come from this one", name, identity)}
+		case file.Size > 0 && isInTheWay(fs, dir, file.Name):
+			foreign = filepath.Join(dir, file.Name)
 		}
 	}
+	if foreign != "" {
+		return &RefusedError{Message: foreign + " is not a mirror's file, and a mirror would replace it; choose another directory, or move the file away"}
+	}
 	return nil
+}
+
+// ownFiles maps the fixed names in a mirror's directory to the text with which each file begins. Package control
+// writes CONTROL.
+var ownFiles = map[string]string{indexName: indexMagic, indexTempName: indexMagic, "CONTROL": `{"address":`}
+
+// isInTheWay reports whether a file that is not empty has a name that the mirror uses, but other content.
+func isInTheWay(fs vfs.FS, dir, name string) bool {
+	for own, start := range ownFiles {
+		if !strings.EqualFold(name, own) {
+			continue
+		}
+		file, err := fs.Open(filepath.Join(dir, own)) // finds another spelling only if the file system ignores case
+		if err != nil {
+			return !errors.Is(err, os.ErrNotExist)
+		}
+		found := make([]byte, len(start))
+		_, _ = file.ReadAt(found, 0) // what cannot be read does not match
+		_ = file.Close()
+		return string(found) != start
+	}
+	return strings.HasPrefix(name, markerPrefix) // a marker is empty
 }
 
 // sameRemote reports whether two identities name the same remote. It ignores trailing slashes.
