@@ -164,7 +164,7 @@ func (m *Mirror) recreateDir() error {
 	if err != nil {
 		return local.WrapError("make the directory", "", err)
 	}
-	lock, err := local.Lock(m.local.FS, m.local.Join(local.LockName), m.options.Identity, true)
+	lock, err := local.Relock(m.local.FS, m.local.Join(local.LockName), m.options.Identity)
 	if err != nil {
 		return err
 	}

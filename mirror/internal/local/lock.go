@@ -24,9 +24,20 @@ type lockDocument struct {
 }
 
 // Lock acquires the lock file called name, and checks that the directory mirrors the remote called identity. It
-// refuses a directory that holds copies from an unknown remote, unless adopt is set. The only change to a refused
-// directory is that an empty LOCK file may be created.
+// refuses a directory in which the mirror would replace a user's file, and one that holds copies from an unknown
+// remote, unless adopt is set. The only change to a refused directory is that an empty LOCK file may be created.
 func Lock(fs vfs.FS, name, identity string, adopt bool) (vfs.Lock, error) {
+	return acquire(fs, name, identity, func() error { return checkUnclaimed(fs, name, identity, adopt) })
+}
+
+// Relock is [Lock] for an open mirror whose LOCK file has vanished. It does not look at the other files: they are the
+// mirror's own, and a [GuardedFS] refuses to list them until it has the new lock.
+func Relock(fs vfs.FS, name, identity string) (vfs.Lock, error) {
+	return acquire(fs, name, identity, func() error { return nil })
+}
+
+// acquire locks the file called name. mayClaim decides about a directory whose LOCK file is empty.
+func acquire(fs vfs.FS, name, identity string, mayClaim func() error) (vfs.Lock, error) {
 	lock, err := fs.Lock(name)
 	switch {
 	case errors.Is(err, vfs.ErrLocked):
@@ -34,7 +45,7 @@ func Lock(fs vfs.FS, name, identity string, adopt bool) (vfs.Lock, error) {
 	case err != nil:
 		return nil, WrapError("lock the directory", "", err)
 	}
-	if err := checkLock(fs, lock, name, identity, adopt); err != nil {
+	if err := checkLock(lock, name, identity, mayClaim); err != nil {
 		return nil, errors.Join(err, lock.Close())
 	}
 	return lock, nil
@@ -42,12 +53,12 @@ func Lock(fs vfs.FS, name, identity string, adopt bool) (vfs.Lock, error) {
 
 // checkLock validates the format and identity stored in the LOCK file. If the file is empty, as in a new directory,
 // checkLock writes them.
-func checkLock(fs vfs.FS, lock vfs.Lock, name, identity string, adopt bool) error {
+func checkLock(lock vfs.Lock, name, identity string, mayClaim func() error) error {
 	data, err := lock.Contents()
 	if err != nil {
 		return WrapError("read "+name, "", err)
 	}
-	err = checkOwner(fs, data, name, identity, adopt)
+	err = checkOwner(data, name, identity, mayClaim)
 	if err == nil && isBlank(data) {
 		return WrapError("write "+name, "", writeLock(lock, identity))
 	}
@@ -69,7 +80,7 @@ func FindRefusal(fs vfs.FS, name, identity string, adopt bool) *RefusedError {
 		_ = file.Close() // the file was only read
 	}
 	if err == nil || errors.Is(err, os.ErrNotExist) {
-		err = checkOwner(fs, data, name, identity, adopt)
+		err = checkOwner(data, name, identity, func() error { return checkUnclaimed(fs, name, identity, adopt) })
 	}
 	refused, _ := errors.AsType[*RefusedError](err)
 	return refused
@@ -77,9 +88,9 @@ func FindRefusal(fs vfs.FS, name, identity string, adopt bool) *RefusedError {
 
 // checkOwner returns a RefusedError unless a directory whose LOCK file contains data may mirror the remote called
 // identity.
-func checkOwner(fs vfs.FS, data []byte, name, identity string, adopt bool) error {
+func checkOwner(data []byte, name, identity string, mayClaim func() error) error {
 	if isBlank(data) {
-		return checkUnclaimed(fs, name, identity, adopt)
+		return mayClaim()
 	}
 	var doc lockDocument
 	switch err := json.Unmarshal(data, &doc); {
