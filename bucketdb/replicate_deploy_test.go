@@ -83,6 +83,9 @@ func (d *deployment) mustLeaveOnlyItsFile() {
 }
 
 func TestCommitsBesideAnotherWriterAreReplayed(t *testing.T) {
+	if need.Short(t) {
+		t.Skip("it waits for many seconds of real time")
+	}
 	store := newCreatedStore(t)
 	first := newDeployment(t, store)
 	kit.Must(t, first.run(func(_ context.Context, db *stardust.DB) { put(t, db, "large", noise.Bytes(1, 1<<20)) }))
@@ -116,6 +119,9 @@ func TestCommitsBesideAnotherWriterAreReplayed(t *testing.T) {
 }
 
 func TestTheLastCommitsGetInBesideAMachineThatPushesAllTheTime(t *testing.T) {
+	if need.Short(t) {
+		t.Skip("it waits for many seconds of real time")
+	}
 	store := newCreatedStore(t)
 	newDeployment(t, store).write("first")
 	busy := newDeployment(t, store).background()
@@ -226,6 +232,9 @@ func TestTheExpiryOfAReplacedMachineDoesNotReachItsSuccessor(t *testing.T) {
 }
 
 func TestAReplacedMachineWritesNothingAndStopsOnceItIsOutdated(t *testing.T) {
+	if need.Short(t) {
+		t.Skip("it waits for many seconds of real time")
+	}
 	store := newCreatedStore(t)
 	old := newDeployment(t, store).background()
 	put(t, old.db, "a", []byte("a"))
@@ -248,6 +257,9 @@ func TestAReplacedMachineWritesNothingAndStopsOnceItIsOutdated(t *testing.T) {
 }
 
 func TestAHandoverWaitsForACommitThatIsUnderWay(t *testing.T) {
+	if need.Short(t) {
+		t.Skip("it waits for many seconds of real time")
+	}
 	store := newCreatedStore(t)
 	d := newDeployment(t, store)
 	committing, proceed := make(chan struct{}), make(chan struct{})
