@@ -141,6 +141,17 @@ stardust clone "file://$PWD/partial-bucket" partial.db --keep 1MB
 stardust cat partial.db docs/note.txt
 store partial.db unpushed.txt unpushed
 
+# A URL's cache, with an idle replica and one that was set aside for a commit that the bucket has lost.
+url=file://$PWD/url-bucket
+stardust push files.db "$url"
+cp -a url-bucket ../url-bucket-earlier
+XDG_CACHE_HOME=$PWD/url-cache
+store "$url" lost.txt 'only the cache has this'
+rm -r url-bucket && mv ../url-bucket-earlier url-bucket
+stardust cat "$url" docs/note.txt
+ls -d url-cache/stardust/*/*/* >&2
+XDG_CACHE_HOME=$work/cache
+
 # Accounts, and three links that a server has seen. Two last a century. The server's own gets its longest life, a year.
 cp backup.db served.db
 mkdir secrets

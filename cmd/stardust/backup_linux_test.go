@@ -26,6 +26,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"golang.org/x/sys/unix"
 
+	"github.com/stardustdb/stardust/cmd/stardust/internal/cli"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
@@ -465,8 +466,8 @@ func watchReads(t *testing.T, dirs ...string) func() []string {
 func inAnHour(t *testing.T, indexes string, args ...string) (code int, output string) {
 	t.Helper()
 	var out strings.Builder
-	e := newEnv()
-	e.Out, e.Err, e.indexes = bufio.NewWriter(&out), &out, indexes
+	e := cli.NewEnv()
+	e.Out, e.Err, e.IndexDir = bufio.NewWriter(&out), &out, indexes
 	e.OutTerminal, e.ErrTerminal = false, false
 	e.Now = func() time.Time { return time.Now().Add(time.Hour) }
 	code = run(t.Context(), e, args)

@@ -5,7 +5,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stardustdb/stardust/cmd/stardust/internal/cli"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/demo"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/serve"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
 
@@ -16,7 +18,7 @@ type demoFlags struct {
 	listen string
 }
 
-func newDemoCommand(e *env) *cobra.Command {
+func newDemoCommand(e *cli.Env) *cobra.Command {
 	var f demoFlags
 	cmd := &cobra.Command{
 		Use:   "demo [DIR]",
@@ -29,11 +31,11 @@ interrupted.`,
 		Example: `  stardust demo
   stardust demo --serve
   stardust demo ~/Documents --keep`,
-		Args: requireArguments(0, 1),
+		Args: cli.RequireArguments(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return runDemo(cmd.Context(), e, optionalArgument(args, 0), &f)
+			return runDemo(cmd.Context(), e, cli.OptionalArgument(args, 0), &f)
 		},
-		ValidArgsFunction: complete(e, completeLocal),
+		ValidArgsFunction: cli.Complete(e, cli.CompleteLocal),
 	}
 	cmd.Flags().BoolVar(&f.keep, "keep", false, "keep the directory and its database to experiment with")
 	cmd.Flags().BoolVar(&f.serve, "serve", false, "serve the web page with the demo data until interrupted")
@@ -41,9 +43,9 @@ interrupted.`,
 	return cmd
 }
 
-func runDemo(ctx context.Context, e *env, source string, f *demoFlags) error {
+func runDemo(ctx context.Context, e *cli.Env, source string, f *demoFlags) error {
 	if source != "" {
-		root, err := openLocalDirectory(source)
+		root, err := cli.OpenLocalDirectory(source)
 		if err != nil {
 			return err
 		}
@@ -53,8 +55,8 @@ func runDemo(ctx context.Context, e *env, source string, f *demoFlags) error {
 	}
 	// The demo's commands get no key and no import index: its databases are not encrypted, and its files are
 	// temporary.
-	inner := func(t ui.Terminal) *env {
-		return &env{Terminal: t, LockTimeout: defaultLockTimeout}
+	inner := func(t ui.Terminal) *cli.Env {
+		return &cli.Env{Terminal: t, LockTimeout: defaultLockTimeout}
 	}
 	options := demo.Options{Source: source, Keep: f.keep, Run: func(ctx context.Context, t ui.Terminal, args []string) error {
 		root := newRootCommand(inner(t))
@@ -63,8 +65,7 @@ func runDemo(ctx context.Context, e *env, source string, f *demoFlags) error {
 	}}
 	if f.serve {
 		options.Serve = func(ctx context.Context, t ui.Terminal, file string, ready func(address string)) error {
-			flags := databaseServeFlags{listen: []string{f.listen}, memory: defaultServeMemory, api: true, page: true, webdav: true, announce: ready}
-			return serveDatabases(ctx, inner(t), []string{file}, &flags)
+			return serve.Demo(ctx, inner(t), file, f.listen, ready)
 		}
 	}
 	return demo.Run(ctx, e.Terminal, options)

@@ -8,21 +8,23 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/cobra/doc"
+
+	"github.com/stardustdb/stardust/cmd/stardust/internal/cli"
 )
 
 // manCommands returns the command that "make install" and "make release" use to
 // generate man pages, in a binary built for that purpose.
-func manCommands() []func(*env) *cobra.Command {
-	return []func(*env) *cobra.Command{newManCommand}
+func manCommands(e *cli.Env) []*cobra.Command {
+	return []*cobra.Command{newManCommand(e)}
 }
 
-func newManCommand(e *env) *cobra.Command {
+func newManCommand(e *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "man DIR",
 		Short:   "Write a man page for every command into a directory",
 		Example: `  stardust man build/man`,
 		Hidden:  true,
-		Args:    requireArguments(1, 1),
+		Args:    cli.RequireArguments(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := os.Mkdir(args[0], 0o755); err != nil && !errors.Is(err, os.ErrExist) {
 				return err
@@ -32,10 +34,10 @@ func newManCommand(e *env) *cobra.Command {
 			root := cmd.Root()
 			root.DisableAutoGenTag = true
 			for _, other := range root.Commands() {
-				other.Hidden = other.Hidden && other.GroupID != groupBuckets // fsck and gc have pages too
+				other.Hidden = other.Hidden && other.GroupID != cli.GroupBuckets // fsck and gc have pages too
 			}
 			return doc.GenManTree(root, header, args[0])
 		},
-		ValidArgsFunction: complete(e, completeFile),
+		ValidArgsFunction: cli.Complete(e, cli.CompleteFile),
 	}
 }

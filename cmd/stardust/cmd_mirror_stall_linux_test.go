@@ -35,7 +35,7 @@ func TestASidecarServesAndEndsWhileItsLogIsStalled(t *testing.T) {
 // A frozen disk would hold a command that did.
 func TestBesideASidecarNoCommandOpensLockForWriting(t *testing.T) {
 	dir := upstreamDir(t, "a")
-	serve(t, dir, "--upstream", "./up").waitReady()
+	serveMirror(t, dir, "--upstream", "./up").waitReady()
 	watch, err := syscall.InotifyInit1(syscall.IN_NONBLOCK | syscall.IN_CLOEXEC)
 	if err != nil {
 		t.Fatal(err)

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -18,8 +17,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/credentials"
@@ -27,15 +24,11 @@ import (
 	"github.com/oklog/ulid/v2"
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
-	"github.com/stardustdb/stardust/internal/gateway/control"
 	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/slatetest"
-	"github.com/stardustdb/stardust/mirror"
-	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
-	"github.com/stardustdb/stardust/objectstore/memory"
 )
 
 // The endpoint's own keys in these tests.
@@ -57,9 +50,9 @@ type served struct {
 	said    bytes.Buffer // after the address; whole once drained
 }
 
-// serve starts stardust mirror serve on a free port and waits for it to print its
+// serveMirror starts stardust mirror serve on a free port and waits for it to print its
 // address. Generated keys are read from its output.
-func serve(t *testing.T, dir string, args ...string) *served {
+func serveMirror(t *testing.T, dir string, args ...string) *served {
 	t.Helper()
 	s := &served{t: t, access: serveAccess, secret: serveSecret, http: http.DefaultClient, drained: make(chan struct{})}
 	s.process = start(t, dir, append([]string{"mirror", "serve", "--dir", "m", "--listen", "127.0.0.1:0"}, args...)...)
@@ -205,7 +198,7 @@ func TestServeServesAMirror(t *testing.T) {
 	need.NotOnWindows(t, need.NoSignals)
 	ownKeys(t)
 	dir := upstreamDir(t, "a", "dir/b", "dir/ä +%")
-	s := serve(t, dir, "--upstream", "./up")
+	s := serveMirror(t, dir, "--upstream", "./up")
 	s.waitReady()
 	for _, key := range []string{"a", "dir/b", "dir/ä +%"} {
 		if got, err := s.get(key); err != nil || got != key {
@@ -268,7 +261,7 @@ func TestServeMakesUpKeys(t *testing.T) {
 	t.Setenv("STARDUST_ACCESS_KEY_ID", "")
 	t.Setenv("STARDUST_SECRET_ACCESS_KEY", "")
 	dir := upstreamDir(t, "a")
-	s := serve(t, dir, "--upstream", "./up")
+	s := serveMirror(t, dir, "--upstream", "./up")
 	first := s.secret
 	if got, err := s.get("a"); err != nil || got != "a" {
 		t.Errorf("%q, %v", got, err)
@@ -276,7 +269,7 @@ func TestServeMakesUpKeys(t *testing.T) {
 	if code := s.terminate(); code != 0 {
 		t.Errorf("exit code %d", code)
 	}
-	if s = serve(t, dir, "--upstream", "./up"); s.secret == first || len(s.secret) < 20 {
+	if s = serveMirror(t, dir, "--upstream", "./up"); s.secret == first || len(s.secret) < 20 {
 		t.Errorf("secret keys %q, then %q", first, s.secret)
 	}
 }
@@ -285,7 +278,7 @@ func TestServeMakesUpKeys(t *testing.T) {
 func TestServeAnonymously(t *testing.T) {
 	t.Setenv("STARDUST_SECRET_ACCESS_KEY", serveSecret)
 	dir := upstreamDir(t, "a")
-	s := serve(t, dir, "--upstream", "./up", "--anonymous", "--bucket", "books", "--access-key", "key", "--region", "eu-1", "-q=false")
+	s := serveMirror(t, dir, "--upstream", "./up", "--anonymous", "--bucket", "books", "--access-key", "key", "--region", "eu-1", "-q=false")
 	response, err := http.Get(s.url + "/books/a")
 	if err != nil {
 		t.Fatal(err)
@@ -302,7 +295,7 @@ func TestServePolicies(t *testing.T) {
 	ownKeys(t)
 	keys := []string{"db/1.sst", "db/2.sst", "logs/x.log", "notes.txt"}
 	t.Run("rules", func(t *testing.T) {
-		s := serve(t, upstreamDir(t, keys...), "--upstream", "./up", "--policy", "rules", "--keep", "**/*.sst", "--keep", "*.txt")
+		s := serveMirror(t, upstreamDir(t, keys...), "--upstream", "./up", "--policy", "rules", "--keep", "**/*.sst", "--keep", "*.txt")
 		s.waitReady()
 		for _, key := range append(keys, keys...) {
 			if got, err := s.get(key); err != nil || got != key {
@@ -315,7 +308,7 @@ func TestServePolicies(t *testing.T) {
 		}
 	})
 	t.Run("an empty root is the top", func(t *testing.T) {
-		s := serve(t, upstreamDir(t, "manifest/00000000000000000001.manifest"), "--upstream", "./up", "--policy", "slatedb", "--root", "")
+		s := serveMirror(t, upstreamDir(t, "manifest/00000000000000000001.manifest"), "--upstream", "./up", "--policy", "slatedb", "--root", "")
 		s.waitReady()
 		if _, text := s.page("readyz"); !strings.Contains(text, "manifest 1 is not mirrored") {
 			t.Errorf("the manifest at the top was not read: %s", text)
@@ -323,7 +316,7 @@ func TestServePolicies(t *testing.T) {
 	})
 	t.Run("lru", func(t *testing.T) {
 		// There is room for two tables; the least recently read is evicted.
-		s := serve(t, upstreamDir(t, keys...), "--upstream", "./up", "--policy", "lru", "--limit", "20B")
+		s := serveMirror(t, upstreamDir(t, keys...), "--upstream", "./up", "--policy", "lru", "--limit", "20B")
 		for _, key := range keys {
 			if got, err := s.get(key); err != nil || got != key {
 				t.Errorf("%s: %q, %v", key, got, err)
@@ -335,7 +328,7 @@ func TestServePolicies(t *testing.T) {
 		}
 	})
 	t.Run("prefix", func(t *testing.T) {
-		s := serve(t, upstreamDir(t, keys...), "--upstream", "./up", "--prefix", "db/", "--no-verification", "--scan-interval", "-1s", "--max-requests", "3", "--upstream-calls", "4", "--upstream-bandwidth", "1GiB", "--downloads", "2")
+		s := serveMirror(t, upstreamDir(t, keys...), "--upstream", "./up", "--prefix", "db/", "--no-verification", "--scan-interval", "-1s", "--max-requests", "3", "--upstream-calls", "4", "--upstream-bandwidth", "1GiB", "--downloads", "2")
 		s.waitReady()
 		if status := s.status(); status.Objects != 2 {
 			t.Errorf("%+v", status)
@@ -363,7 +356,7 @@ func TestServePolicies(t *testing.T) {
 		if code != 0 || !strings.HasPrefix(stdout, ui.Plural(int64(strings.Count(ssts, "\n")), "object", "objects")+" local") {
 			t.Errorf("warm: %d, %s%s", code, stdout, stderr)
 		}
-		s := serve(t, dir, "--upstream", "./up", "--policy", "slatedb", "--root", "/db/", "--compactions-poll", "1h")
+		s := serveMirror(t, dir, "--upstream", "./up", "--policy", "slatedb", "--root", "/db/", "--compactions-poll", "1h")
 		s.waitReady()
 		if status := s.status(); status.Objects != int64(strings.Count(ssts, "\n")) || status.Counters["downloads"] != 0 {
 			t.Errorf("%+v", status)
@@ -376,7 +369,7 @@ func TestServeTLS(t *testing.T) {
 	ownKeys(t)
 	dir := upstreamDir(t, "a")
 	roots := writeCertificate(t, filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem"))
-	s := serve(t, dir, "--upstream", "./up", "--tls-cert", "cert.pem", "--tls-key", "key.pem")
+	s := serveMirror(t, dir, "--upstream", "./up", "--tls-cert", "cert.pem", "--tls-key", "key.pem")
 	if !strings.HasPrefix(s.url, "https://") {
 		t.Errorf("it serves at %s", s.url)
 	}
@@ -406,7 +399,7 @@ func TestServeFinishesAnUploadWhenItIsTerminated(t *testing.T) {
 	need.NotOnWindows(t, need.NoSignals)
 	ownKeys(t)
 	dir := upstreamDir(t, "a")
-	s := serve(t, dir, "--upstream", "./up", "--anonymous")
+	s := serveMirror(t, dir, "--upstream", "./up", "--anonymous")
 	s.waitReady()
 	body, feed := io.Pipe()
 	data := bytes.Repeat([]byte("0123456789abcdef"), 1<<16)
@@ -488,7 +481,7 @@ func (s *served) unsigned(method, key string) int {
 func TestAnAnonymousSidecarIsReadOnlyOrSaysWhoCanWrite(t *testing.T) {
 	for readOnly, want := range map[bool][3]int{false: {200, 200, 204}, true: {200, 403, 403}} {
 		dir := upstreamDir(t, "old")
-		s := serve(t, dir, "--upstream", "./up", "--anonymous", "--read-only="+strconv.FormatBool(readOnly))
+		s := serveMirror(t, dir, "--upstream", "./up", "--anonymous", "--read-only="+strconv.FormatBool(readOnly))
 		got := [3]int{s.unsigned("GET", "old"), s.unsigned("PUT", "new"), s.unsigned("DELETE", "old")}
 		if got != want {
 			t.Errorf("read-only %v: GET, PUT and DELETE got %v, want %v", readOnly, got, want)
@@ -509,7 +502,7 @@ func TestAnAnonymousSidecarIsReadOnlyOrSaysWhoCanWrite(t *testing.T) {
 func TestWithWriteOnceACopyAnswersAHEAD(t *testing.T) {
 	for writeOnce, want := range map[bool]int{false: http.StatusNotFound, true: http.StatusOK} {
 		dir := upstreamDir(t, "object")
-		s := serve(t, dir, "--upstream", "./up", "--anonymous", "--write-once="+strconv.FormatBool(writeOnce))
+		s := serveMirror(t, dir, "--upstream", "./up", "--anonymous", "--write-once="+strconv.FormatBool(writeOnce))
 		s.waitReady()
 		if err := os.Remove(filepath.Join(dir, "up", "object")); err != nil {
 			t.Fatal(err)
@@ -538,7 +531,7 @@ func TestADirectoryInsideTheUpstreamIsRefusedThroughALink(t *testing.T) {
 
 func TestACommandMustNameTheRemoteOfARunningSidecar(t *testing.T) {
 	dir := upstreamDir(t, "dir/object")
-	s := serve(t, dir, "--upstream", "./up", "--identity", "s3://old")
+	s := serveMirror(t, dir, "--upstream", "./up", "--identity", "s3://old")
 	s.waitReady()
 	for _, c := range []struct{ command, want string }{
 		{"evict --all --upstream ./up/dir", `mirrors "s3://old", not`},
@@ -565,7 +558,7 @@ func TestABucketThatGetsHalfAnUploadIsNotBlamedOnTheClient(t *testing.T) {
 		fmt.Fprintf(w, "<Error><Code>%s</Code></Error>", path.Base(r.URL.Path))
 	}))
 	defer bucket.Close()
-	s := serve(t, t.TempDir(), "--upstream", "s3://bucket?region=us-east-1&path-style=true&endpoint="+bucket.URL, "--policy", "lru", "--limit", "1MiB")
+	s := serveMirror(t, t.TempDir(), "--upstream", "s3://bucket?region=us-east-1&path-style=true&endpoint="+bucket.URL, "--policy", "lru", "--limit", "1MiB")
 	for _, key := range []string{"dropped", "IncompleteBody", "RequestTimeout"} {
 		_, err := s.client(s.secret).PutObject(t.Context(), &awss3.PutObjectInput{
 			Bucket: aws.String("mirror"), Key: aws.String(key), Body: bytes.NewReader(make([]byte, 3<<20)),
@@ -574,45 +567,6 @@ func TestABucketThatGetsHalfAnUploadIsNotBlamedOnTheClient(t *testing.T) {
 			t.Errorf("%s: %v, want 500", key, err)
 		}
 	}
-}
-
-func TestACommandWaitsForAMirrorThatStartsOrStops(t *testing.T) {
-	for _, starts := range []bool{true, false} {
-		dir, remote := t.TempDir(), memory.New(nil)
-		open := func() (*mirror.Mirror, error) {
-			m, err := mirror.Open(t.Context(), dir, remote, &mirror.KeepAll{}, nil)
-			if err == nil {
-				t.Cleanup(func() { kit.Must(t, m.Close()) })
-			}
-			return m, err
-		}
-		holder, err := open()
-		kit.Must(t, err)
-		tries := 0
-		_, err = awaitMirrorDir(t.Context(), dir, func() (*mirror.Mirror, error) {
-			tries++
-			switch {
-			case tries == 2 && starts:
-				t.Cleanup(control.Serve(t.Context(), holder, dir, slog.New(slog.DiscardHandler)))
-			case tries == 2:
-				kit.Must(t, holder.Close())
-			}
-			return open()
-		})
-		if tries < 2 || (err != nil) != starts {
-			t.Errorf("starts %v: after %d tries: %v", starts, tries, err)
-		}
-	}
-}
-
-func TestTheWaitForAMirrorsDirectoryEnds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		began := time.Now()
-		_, err := awaitMirrorDir(t.Context(), t.TempDir(), func() (int, error) { return 0, vfs.ErrLocked })
-		if !errors.Is(err, vfs.ErrLocked) || time.Since(began) != mirrorLockWait {
-			t.Errorf("after %v: %v", time.Since(began), err)
-		}
-	})
 }
 
 // segmentedDatabase returns a directory whose "up" has the database "db". Its root segment has one
@@ -660,7 +614,7 @@ func TestSegmentChoosesWhatIsMirrored(t *testing.T) {
 		}
 	}
 	ownKeys(t)
-	s := serve(t, segmentedDatabase(t), "--upstream", "./up", "--policy", "slatedb", "--root", "db", "--segment", "2025")
+	s := serveMirror(t, segmentedDatabase(t), "--upstream", "./up", "--policy", "slatedb", "--root", "db", "--segment", "2025")
 	s.waitReady()
 	if status := s.status(); status.Objects != 2 {
 		t.Errorf("%+v", status)

@@ -5,7 +5,6 @@ package main
 import (
 	"bufio"
 	"context"
-	"fmt"
 	"io"
 	"net/http"
 	"os"
@@ -14,14 +13,11 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"filippo.io/age"
 
-	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
-	"github.com/stardustdb/stardust/internal/base/clock"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 	"github.com/stardustdb/stardust/internal/testing/s3test"
@@ -158,15 +154,6 @@ func TestPushFollowFailsAloudIfItStaysBehind(t *testing.T) {
 	s.do("mkdir", "db", "last")
 	s.signal(p, syscall.SIGTERM)
 	s.mustEnd(p, 1, "stopped while the bucket is behind; keep the file until stardust push db")
-}
-
-func TestTheAdviceNamesWhatMustPrecedeThePush(t *testing.T) {
-	for cause, first := range map[error]string{bucketdb.ErrDamaged: "check --repair file:///b db", bucketdb.ErrDiverged: "pull --replay db file:///b"} {
-		err := adviseOnUnpushed(fmt.Errorf("%w: %w", bucketdb.ErrNotPushed, cause), "db", open.Remote{Text: "file:///b"})
-		if !strings.Contains(err.Error(), "until stardust "+first+" and then stardust push db") {
-			t.Error(err)
-		}
-	}
 }
 
 func TestPushFollowIsStoppedWhileItOpensTheBucket(t *testing.T) {
@@ -457,19 +444,4 @@ func TestCommandsAreGuestsOfALiveService(t *testing.T) {
 	next.mustEnd(p, 0, "restored db from")
 	next.mustEnd(start(t, next.dir, "mkdir", "db", "/lost"), 1, "replicate --live")
 	s.mustRestore("large\nnext/\n")
-}
-
-func TestALongRestoreLogsItsProgress(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var log strings.Builder
-		r := replicateCommand{env: newEnv(), file: "db"}
-		r.env.Err, r.env.ErrTerminal = &log, false
-		show, end := r.showRestore(t.Context())
-		show(bucketdb.Progress{Chunks: 3, TotalChunks: 10})
-		kit.Must(t, clock.Sleep(t.Context(), 25*time.Second))
-		end()
-		if strings.Count(log.String(), "still restoring db: 3 of at most 10 chunks") != 2 {
-			t.Errorf("it has logged %q", log.String())
-		}
-	})
 }

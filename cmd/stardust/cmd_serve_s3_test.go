@@ -20,6 +20,8 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/client"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/cli"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/serve"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/internal/gateway/accounts"
@@ -37,7 +39,7 @@ func connectS3(c *http.Client, access, secret string) *awss3.Client {
 // addToken adds a token to an accounts file and returns its secret.
 func addToken(t *testing.T, people string, args ...string) string {
 	t.Helper()
-	e := newEnv()
+	e := cli.NewEnv()
 	var out, said bytes.Buffer
 	e.Out.Reset(&out)
 	e.Err = &said
@@ -190,7 +192,7 @@ func TestALifecycleRuleLastsAsLongAsItsKey(t *testing.T) {
 		t.Error("the rule of a valid key expires nothing")
 	}
 
-	if code := run(t.Context(), newEnv(), []string{"token", "rm", "--quiet", people, "app"}); code != 0 {
+	if code := run(t.Context(), cli.NewEnv(), []string{"token", "rm", "--quiet", people, "app"}); code != 0 {
 		t.Fatalf("token remove ended with %d", code)
 	}
 	addToken(t, people, "app", "--s3")
@@ -248,7 +250,7 @@ func expiresAnObject(t *testing.T, file, people string) bool {
 
 	e, _ := testEnv()
 	e.Now = func() time.Time { return time.Now().AddDate(0, 0, 40) }
-	endpoint, err := s3Handler(e, map[string]*stardust.DB{"": db}, &databaseServeFlags{s3: true}, accountsFile)
+	endpoint, err := serve.S3Handler(e, map[string]*stardust.DB{"": db}, &serve.Flags{S3: true}, accountsFile)
 	kit.Must(t, err)
 	kit.Must(t, endpoint.Expire(t.Context()), endpoint.Close(t.Context()))
 

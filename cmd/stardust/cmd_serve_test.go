@@ -26,6 +26,7 @@ import (
 	awss3 "github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
+	"github.com/stardustdb/stardust/cmd/stardust/internal/cli"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/gateway/accounts"
 	"github.com/stardustdb/stardust/internal/testing/kit"
@@ -42,7 +43,7 @@ func serveSocket(t *testing.T, args ...string) *http.Client {
 	ready, said := io.Pipe()
 	ended := make(chan int, 1)
 	go func() {
-		e := newEnv()
+		e := cli.NewEnv()
 		e.Err = said
 		code := run(ctx, e, append([]string{"serve", "--listen=", "--socket", socket}, args...))
 		_ = said.Close()
@@ -111,15 +112,15 @@ func TestAReadOnlyServerShowsWhatAnotherWrites(t *testing.T) {
 }
 
 func TestAReadOnlyServerFollowsItsBucket(t *testing.T) {
-	t.Setenv(envAccessKey, "access")
-	t.Setenv(envSecretKey, "secret")
+	t.Setenv(cli.EnvAccessKey, "access")
+	t.Setenv(cli.EnvSecretKey, "secret")
 	bucket, replica := "file://"+t.TempDir(), filepath.Join(t.TempDir(), "replica")
-	if code := run(t.Context(), newEnv(), []string{"create", "--quiet", bucket}); code != ui.ExitOK {
+	if code := run(t.Context(), cli.NewEnv(), []string{"create", "--quiet", bucket}); code != ui.ExitOK {
 		t.Fatalf("create ended with %d", code)
 	}
 	writer := serveSocket(t, filepath.Join(t.TempDir(), "db"), "--upstream", bucket)
 	fetch(t, writer, "PUT", "/v1/files/early", "first")
-	if code := run(t.Context(), newEnv(), []string{"clone", "--quiet", "--lazy", bucket, replica}); code != ui.ExitOK {
+	if code := run(t.Context(), cli.NewEnv(), []string{"clone", "--quiet", "--lazy", bucket, replica}); code != ui.ExitOK {
 		t.Fatalf("clone ended with %d", code)
 	}
 	reader := serveSocket(t, replica, "--read-only", "--upstream", bucket)
@@ -236,7 +237,7 @@ func TestServeRefusesToBeReachedWithoutUsersAndTLS(t *testing.T) {
 		{"--listen", ":0"},
 	} {
 		var said strings.Builder
-		e := newEnv()
+		e := cli.NewEnv()
 		e.Err = &said
 		if code := run(t.Context(), e, append([]string{"serve", filepath.Join(dir, "db")}, args...)); code != ui.ExitUsage || !strings.Contains(said.String(), "--users") {
 			t.Errorf("%v: %d %s", args, code, said.String())
@@ -257,7 +258,7 @@ func TestTheDemoServesItsPage(t *testing.T) {
 	said, out := io.Pipe()
 	ended := make(chan int, 1)
 	go func() {
-		e := newEnv()
+		e := cli.NewEnv()
 		e.Out, e.Err = bufio.NewWriter(out), io.Discard
 		code := run(ctx, e, []string{"demo", "--serve", filepath.Join("testdata", "script")})
 		_ = out.Close()
@@ -337,8 +338,8 @@ func TestEveryListenerSpeaksTLSAndSetsSecureCookies(t *testing.T) {
 }
 
 func TestEachProtocolCanBeTurnedOff(t *testing.T) {
-	t.Setenv(envAccessKey, "access")
-	t.Setenv(envSecretKey, "secret")
+	t.Setenv(cli.EnvAccessKey, "access")
+	t.Setenv(cli.EnvSecretKey, "secret")
 	type served struct{ api, page, webdav, s3 bool }
 	for flag, want := range map[string]served{
 		"--api=false":    {webdav: true, s3: true}, // the page needs the API
@@ -389,7 +390,7 @@ func serveTLS(t *testing.T, args ...string) *renewable {
 	t.Helper()
 	s := &renewable{t: t, chain: filepath.Join(t.TempDir(), "chain"), key: filepath.Join(t.TempDir(), "key")}
 	s.roots = writeCertificate(t, s.chain, s.key)
-	e := newEnv()
+	e := cli.NewEnv()
 	e.Err = &s.log
 	var serving sync.WaitGroup
 	serving.Go(func() {
@@ -452,7 +453,7 @@ func TestACertificateAndAKeyAreReplacedUnderUploads(t *testing.T) {
 	fmt.Fprintf(stream, "PUT /v1/files/f HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer %s\r\nContent-Length: 2\r\n\r\n1", token)
 
 	s.renew()
-	run(ctx, newEnv(), []string{"token", "rm", people, "app"})
+	run(ctx, cli.NewEnv(), []string{"token", "rm", people, "app"})
 	replaced := addToken(t, people, "app", "--s3")
 
 	complete := &awss3.CompleteMultipartUploadInput{

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stardustdb/stardust/cmd/stardust/internal/cli"
 	"github.com/stardustdb/stardust/internal/base/release"
 	"github.com/stardustdb/stardust/internal/storage/container"
 )
@@ -21,13 +22,13 @@ type buildInfo struct {
 	Platform string `json:"platform"`
 }
 
-func newVersionCommand(e *env) *cobra.Command {
+func newVersionCommand(e *cli.Env) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:     "version",
 		Short:   "Show version information",
 		Example: `  stardust version`,
-		Args:    requireArguments(0, 0),
+		Args:    cli.RequireArguments(0, 0),
 		RunE: func(*cobra.Command, []string) error {
 			if asJSON {
 				return e.PrintJSON(currentBuildInfo())
@@ -35,13 +36,13 @@ func newVersionCommand(e *env) *cobra.Command {
 			printVersion(e)
 			return nil
 		},
-		ValidArgsFunction: complete(e, completeNothing),
+		ValidArgsFunction: cli.Complete(e, cli.CompleteNothing),
 	}
-	addJSONFlag(cmd, &asJSON)
+	cli.AddJSONFlag(cmd, &asJSON)
 	return cmd
 }
 
-func printVersion(e *env) {
+func printVersion(e *cli.Env) {
 	b := currentBuildInfo()
 	e.Printf("stardust %s\n", b.Version)
 	if b.Revision != "" {

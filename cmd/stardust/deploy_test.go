@@ -9,6 +9,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/spf13/cobra"
+
+	"github.com/stardustdb/stardust/cmd/stardust/internal/cli"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -36,14 +39,14 @@ func TestWhatIsDeployedCanBeStarted(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, args := range map[string][]string{"the image": image, "the unit": strings.Fields(read("stardust.service", "ExecStart=/usr/local/bin/stardust "))} {
-		serve := newServeCommand(newEnv())
+		serve := findCommand(t, "serve")
 		if err := serve.ParseFlags(args[1:]); err != nil || args[0] != "serve" || len(serve.Flags().Args()) != 1 {
 			t.Errorf("%s: %q: %v", name, args, err)
 		}
 	}
 	const unit = "stardust-mirror.service"
 	flags := strings.Replace(read(unit, "ExecStart=/usr/local/bin/stardust mirror serve "), "$MIRROR_FLAGS", read(unit, "#   MIRROR_FLAGS="), 1)
-	sidecar := newMirrorServeCommand(newEnv())
+	sidecar := findCommand(t, "mirror", "serve")
 	if err := sidecar.ParseFlags(strings.Fields(flags)); err != nil || !sidecar.Flags().Changed("upstream") {
 		t.Errorf("%s: %q: %v", unit, flags, err)
 	}
@@ -92,4 +95,13 @@ func wantSystemdToAccept(t *testing.T, name string) {
 	if err != nil || strings.Contains(string(out), name) {
 		t.Errorf("%v\n%s", err, out)
 	}
+}
+
+func findCommand(t *testing.T, names ...string) *cobra.Command {
+	t.Helper()
+	cmd, _, err := newRootCommand(cli.NewEnv()).Find(names)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return cmd
 }

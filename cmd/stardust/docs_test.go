@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stardustdb/stardust/cmd/stardust/internal/cli"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
@@ -114,7 +115,7 @@ func TestTheReferenceIsCurrent(t *testing.T) {
 	}
 	var page strings.Builder
 	page.WriteString("# Commands\n\n`make generate` writes this page from `--help`.\n")
-	for _, cmd := range ownCommands(newRootCommand(newEnv())) {
+	for _, cmd := range ownCommands(newRootCommand(cli.NewEnv())) {
 		var help strings.Builder
 		cmd.SetOut(&help)
 		kit.Must(t, cmd.Help())
@@ -125,7 +126,7 @@ func TestTheReferenceIsCurrent(t *testing.T) {
 }
 
 func TestEveryCommandHasAnExampleAndCompletion(t *testing.T) {
-	for _, cmd := range ownCommands(newRootCommand(newEnv())) {
+	for _, cmd := range ownCommands(newRootCommand(cli.NewEnv())) {
 		if cmd.HasSubCommands() {
 			continue
 		}
@@ -141,7 +142,7 @@ func TestEveryCommandHasAnExampleAndCompletion(t *testing.T) {
 // Every command is defined, with its subcommands, in files that are named after it and define no other command.
 func TestEveryCommandHasItsFile(t *testing.T) {
 	use := regexp.MustCompile(`\bUse: +"(\S+?)[" ]`)
-	for _, cmd := range newRootCommand(newEnv()).Commands() {
+	for _, cmd := range newRootCommand(cli.NewEnv()).Commands() {
 		want := map[string]bool{cmd.Name(): true}
 		for _, below := range cmd.Commands() {
 			want[below.Name()] = true

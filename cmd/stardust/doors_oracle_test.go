@@ -41,7 +41,7 @@ type model struct {
 type state struct {
 	revision int64
 	time     time.Time
-	files    files
+	files    contents
 	endsRun  bool
 	series   string // empty if its run is in none
 	putPath  string // of a series of puts
@@ -85,7 +85,7 @@ func newModel(w *world, random *rand.Rand) *model {
 	return m
 }
 
-func (m *model) present() files { return m.states[len(m.states)-1].files }
+func (m *model) present() contents { return m.states[len(m.states)-1].files }
 
 func within(path, root string) bool { return path == root || strings.HasPrefix(path, root+"/") }
 
@@ -197,9 +197,9 @@ func (m *model) checkPast(stay map[int64]string) (forgot bool) {
 }
 
 // checkChanges checks that a step has changed nothing outside of some paths.
-func (m *model) checkChanges(before files, paths ...string) {
+func (m *model) checkChanges(before contents, paths ...string) {
 	m.Helper()
-	outside := func(all files) files {
+	outside := func(all contents) contents {
 		all = maps.Clone(all)
 		maps.DeleteFunc(all, func(path, _ string) bool {
 			return slices.ContainsFunc(paths, func(top string) bool { return within(path, top) })

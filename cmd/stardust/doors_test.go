@@ -33,6 +33,8 @@ import (
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/cli"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/serve"
 	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/gateway/accounts"
 	"github.com/stardustdb/stardust/internal/gateway/server"
@@ -190,9 +192,9 @@ func (w *world) addTrace(format string, args ...any) {
 	w.trace = append(w.trace, w.now().Format(time.DateTime)+" "+fmt.Sprintf(format, args...))
 }
 
-func (w *world) env() *env {
-	e := newEnv()
-	e.Now, e.Err, e.indexes = w.now, io.Discard, ""
+func (w *world) env() *cli.Env {
+	e := cli.NewEnv()
+	e.Now, e.Err, e.IndexDir = w.now, io.Discard, ""
 	return e
 }
 
@@ -203,7 +205,7 @@ func (w *world) start() {
 	w.must(err)
 	dismiss, err := (*core.DB)(db).AcceptGuests()
 	w.must(err)
-	endpoint, err := s3Handler(e, map[string]*stardust.DB{"": db}, &databaseServeFlags{s3: true}, w.people)
+	endpoint, err := serve.S3Handler(e, map[string]*stardust.DB{"": db}, &serve.Flags{S3: true}, w.people)
 	w.must(err)
 	site := server.NewSite(db, &server.Options{Accounts: w.people, S3: endpoint, Now: w.now})
 	stopKeeping := site.KeepLinked()
@@ -326,11 +328,11 @@ func (w *world) s3(a account, method, path, body string, headers ...string) answ
 	return w.send(r)
 }
 
-// files is the content of a tree's files, by their paths with a slash in front.
-type files map[string]string
+// contents is the content of a tree's files, by their paths with a slash in front.
+type contents map[string]string
 
 // read returns the files of a revision, or nil if that is forgotten.
-func (w *world) read(revision int64) files {
+func (w *world) read(revision int64) contents {
 	snapshot, err := w.db.AsOf(revision)
 	if e, ok := errors.AsType[*stardust.Error](err); ok && e.Code == stardust.CodeForgotten {
 		return nil
@@ -339,8 +341,8 @@ func (w *world) read(revision int64) files {
 	return w.readAll(snapshot.Tree().FS())
 }
 
-func (w *world) readAll(tree fs.FS) files {
-	all := make(files)
+func (w *world) readAll(tree fs.FS) contents {
+	all := make(contents)
 	w.must(fs.WalkDir(tree, ".", func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {
 			return err
@@ -413,7 +415,7 @@ func (m *model) wrote(succeeded bool, path, content string) {
 func (m *model) importFiles() {
 	host, into := pick(m, "one", "two"), pick(m, "/backups/home", "/backups/home", "/backups/secret-etc")
 	content := m.content()
-	args := []string{"import", m.file, m.sourceOf(into, files{pick(m, "a", "b"): content}), into, "--delete", "--host", host}
+	args := []string{"import", m.file, m.sourceOf(into, contents{pick(m, "a", "b"): content}), into, "--delete", "--host", host}
 	if m.random.IntN(5) == 0 {
 		m.imports++
 		args = append(args, "--time", fmt.Sprintf("2029-12-01T00:%02d:00Z", m.imports))
@@ -441,7 +443,7 @@ func (m *model) putFile() {
 	to, content := pick(m, "/private/dump", "/private/dump", fmt.Sprint("/private/dump", m.contents)), m.content()
 	m.addTrace("put %s %s", content, to)
 	m.write(job{oneRun: true, series: "puts to " + to, putPath: to}, []string{to}, func() {
-		m.succeeds("put", m.file, filepath.Join(m.local(files{"f": content}), "f"), to, "-p", "--host", "one")
+		m.succeeds("put", m.file, filepath.Join(m.local(contents{"f": content}), "f"), to, "-p", "--host", "one")
 	})
 	m.puts[to]++
 	m.wrote(true, to, content)

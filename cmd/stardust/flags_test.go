@@ -10,6 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/stardustdb/stardust/cmd/stardust/internal/cli"
 )
 
 // flagKind says how the flags of one kind read values.
@@ -62,7 +64,7 @@ func kindOf(f *pflag.Flag) string {
 
 func TestAllFlagsOfAKindReadAlike(t *testing.T) {
 	seen := make(map[string]bool)
-	eachFlag(newRootCommand(newEnv()), func(name string, f *pflag.Flag) {
+	eachFlag(newRootCommand(cli.NewEnv()), func(name string, f *pflag.Flag) {
 		kind := flagKinds[kindOf(f)]
 		seen[kindOf(f)] = true
 		for text, want := range kind.values {
@@ -87,7 +89,7 @@ func TestAllFlagsOfAKindReadAlike(t *testing.T) {
 // with it the reader.
 func TestNoFlagBypassesItsReader(t *testing.T) {
 	numbers := map[string]bool{"share --at": true, "patch --expect": true} // share has no database; patch compares
-	eachFlag(newRootCommand(newEnv()), func(name string, f *pflag.Flag) {
+	eachFlag(newRootCommand(cli.NewEnv()), func(name string, f *pflag.Flag) {
 		for kind, k := range flagKinds {
 			if f.Value.Type() != "bool" && regexp.MustCompile(k.usage).MatchString(f.Name+" "+f.Usage) && kindOf(f) != kind && !numbers[name] {
 				t.Errorf("%s is a %s, but its help is that of a %s", name, f.Value.Type(), kind)
@@ -98,7 +100,7 @@ func TestNoFlagBypassesItsReader(t *testing.T) {
 
 func TestNoFlagForAnAgeTakes6mInSilence(t *testing.T) {
 	ages := 0
-	eachFlag(newRootCommand(newEnv()), func(name string, f *pflag.Flag) {
+	eachFlag(newRootCommand(cli.NewEnv()), func(name string, f *pflag.Flag) {
 		isTime := slices.Contains([]string{"duration", "period", "revision"}, kindOf(f))
 		if !isTime || !regexp.MustCompile(`keep|expire|since|older|newer`).MatchString(f.Name) {
 			return
@@ -124,7 +126,7 @@ func TestADoubtfulValueIsNotReadInSilence(t *testing.T) {
 		"ls none --at 2026-12-26 -q":     "",
 	} {
 		var said strings.Builder
-		e := newEnv()
+		e := cli.NewEnv()
 		e.Err, e.Now = &said, func() time.Time { return time.Date(2026, 12, 26, 0, 0, 0, 0, time.UTC) }
 		run(context.Background(), e, strings.Fields(line))
 		if !strings.Contains(said.String(), want) || want == "" && (strings.Contains(said.String(), "is read as") || strings.Contains(said.String(), "could mean")) {

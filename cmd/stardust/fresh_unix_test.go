@@ -14,6 +14,7 @@ import (
 
 	awss3 "github.com/aws/aws-sdk-go-v2/service/s3"
 
+	"github.com/stardustdb/stardust/cmd/stardust/internal/cli"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 )
 
@@ -26,8 +27,8 @@ func (s *site) putAt(path, text string) {
 }
 
 func TestAServerAsksItsBucketOnceForEachRequest(t *testing.T) {
-	t.Setenv(envAccessKey, "access")
-	t.Setenv(envSecretKey, "secret")
+	t.Setenv(cli.EnvAccessKey, "access")
+	t.Setenv(cli.EnvSecretKey, "secret")
 	for name, arguments := range map[string]string{
 		"a replica": "DB --upstream URL", "a read-only replica": "DB --upstream URL --read-only", "a URL": "URL", "a read-only URL": "URL --read-only",
 	} {

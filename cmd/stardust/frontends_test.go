@@ -107,7 +107,10 @@ func agree[T any](t *testing.T, count int, cli, api []T) {
 
 type agreedCommit struct {
 	Revision int64
-	Changes  []changeJSON
+	Changes  []struct {
+		Action, Path, From, Kind string
+		Entity                   int64
+	}
 }
 
 func (f *frontEnds) commits(file string) []agreedCommit {

@@ -17,7 +17,9 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/cli"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/transfer"
 	"github.com/stardustdb/stardust/gateway/s3"
 	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/internal/nodes"
@@ -200,11 +202,11 @@ func TestWatchGoesOnBesideAGuestThatWaits(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "db")
 	dismissing, dismiss := context.WithCancel(t.Context())
-	e := newEnv()
+	e := cli.NewEnv()
 	e.Err = io.Discard
-	session := watchSession{e: e, file: file, dismissing: dismissing}
+	session := transfer.WatchSession{Env: e, File: file, Dismissing: dismissing}
 	var guest *stardust.DB
-	err := session.run(t.Context(), true, func(*open.Session) (err error) {
+	err := session.Run(t.Context(), true, func(*open.Session) (err error) {
 		options := e.Options(false)
 		options.Guest = true
 		guest, err = stardust.Open(file, options)
@@ -214,13 +216,13 @@ func TestWatchGoesOnBesideAGuestThatWaits(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer guest.Close()
-	err = session.run(t.Context(), false, func(s *open.Session) error {
+	err = session.Run(t.Context(), false, func(s *open.Session) error {
 		_, _, err := nodes.MakeDirectories(s.Tree, "by watch")
 		return err
 	})
 	_, _, byGuest := nodes.MakeDirectories(guest.Tree(), "by watch/by the guest")
 	dismiss()
-	if err := errors.Join(err, byGuest, session.wait()); err != nil {
+	if err := errors.Join(err, byGuest, session.Wait()); err != nil {
 		t.Error(err)
 	}
 }

@@ -3,18 +3,14 @@ package main
 import (
 	"bufio"
 	"bytes"
-	"context"
 	"errors"
 	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync/atomic"
 	"syscall"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
@@ -216,19 +212,4 @@ func TestLockTimeoutIsSuggestedOnlyToCommandsThatWait(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.end(t)
-}
-
-func TestARepeatedSignalIsStillCaught(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var restored atomic.Bool
-		ctx, signal := context.WithCancel(t.Context())
-		defer restoreSignalsLater(ctx, func() { restored.Store(true) })()
-		signal()
-		if <-time.After(100 * time.Millisecond); restored.Load() {
-			t.Error("a repetition would end the process")
-		}
-		if <-time.After(time.Second); !restored.Load() {
-			t.Error("a second signal would not end the process")
-		}
-	})
 }

@@ -14,6 +14,7 @@ import (
 	"filippo.io/age"
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"github.com/stardustdb/stardust/cmd/stardust/internal/cli"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -121,9 +122,9 @@ func expectStatus(ts *testscript.TestScript, _ bool, args []string) {
 
 // testEnv returns an environment for commands run in the test's process. Their output
 // goes to the builder; e.err is a separate builder.
-func testEnv() (*env, *strings.Builder) {
+func testEnv() (*cli.Env, *strings.Builder) {
 	out := &strings.Builder{}
-	return &env{In: strings.NewReader(""), Out: bufio.NewWriter(out), Err: &strings.Builder{}, Now: time.Now}, out
+	return &cli.Env{In: strings.NewReader(""), Out: bufio.NewWriter(out), Err: &strings.Builder{}, Now: time.Now}, out
 }
 
 // saved returns a new file with the data.

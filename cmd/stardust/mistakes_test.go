@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stardustdb/stardust/cmd/stardust/internal/cli"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/bucketurl"
@@ -282,7 +283,7 @@ func TestNoCommandRepeatsACredentialInAURL(t *testing.T) {
 	plantCredentials(t, server.URL+"/token")
 	t.Chdir(t.TempDir())
 	said := func(args ...string) string {
-		e, all := newEnv(), new(bytes.Buffer)
+		e, all := cli.NewEnv(), new(bytes.Buffer)
 		e.Out.Reset(all)
 		e.Err = all
 		run(t.Context(), e, args)

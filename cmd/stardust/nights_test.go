@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/cli"
 	"github.com/stardustdb/stardust/internal/base/fileurl"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
@@ -127,7 +128,7 @@ func (n *nights) try(machine string, args ...string) (code int, stdout, stderr s
 	n.Setenv("HOME", n.in("cache"+machine))
 	n.Setenv("XDG_CACHE_HOME", n.in("cache"+machine))
 	var out, said bytes.Buffer
-	e := newEnv()
+	e := cli.NewEnv()
 	e.Out, e.Err = bufio.NewWriter(&out), &said
 	code = run(n.Context(), e, args)
 	if args[0] != "log" {

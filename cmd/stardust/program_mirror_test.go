@@ -24,7 +24,7 @@ func sidecarOf(upstream *caller, flags string) (*served, *caller) {
 	t.Setenv("AWS_SECRET_ACCESS_KEY", upstream.key.SecretAccessKey)
 	t.Setenv("AWS_EC2_METADATA_DISABLED", "true")
 	p := newProgram(t)
-	s := serve(t, p.dir, strings.Fields("--upstream s3://data?region=us-east-1&path-style=true&endpoint="+upstream.url+" "+flags)...)
+	s := serveMirror(t, p.dir, strings.Fields("--upstream s3://data?region=us-east-1&path-style=true&endpoint="+upstream.url+" "+flags)...)
 	s.waitReady()
 	p.url = s.url
 	return s, p.signingAs(serveAccess, serveSecret)

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stardustdb/stardust/cmd/stardust/internal/cli"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/serve"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/gateway/accounts"
 	"github.com/stardustdb/stardust/internal/testing/kit"
@@ -43,8 +45,8 @@ func readToken(t *testing.T, path ...string) string {
 }
 
 func TestAServerWithoutAccountsAsksForItsToken(t *testing.T) {
-	t.Setenv(envAccessKey, "key")
-	t.Setenv(envSecretKey, "a-secret-of-the-test")
+	t.Setenv(cli.EnvAccessKey, "key")
+	t.Setenv(cli.EnvSecretKey, "a-secret-of-the-test")
 	p := newProgram(t)
 	p.feed("private words", "put db - /docs/diary -p")
 	p.serveWithoutAccounts("db")
@@ -89,13 +91,13 @@ func TestLoginAddressesOpenEveryDatabaseOfSeveralServers(t *testing.T) {
 
 func TestTheTokenCanBeChosenOrTurnedOff(t *testing.T) {
 	p := newProgram(t)
-	t.Setenv(envToken, "hunter2")
+	t.Setenv(serve.EnvToken, "hunter2")
 	code, _, said := stardustCommand(t, p.dir, "serve", "db", "--listen", "127.0.0.1:0")
 	if left, _ := os.ReadDir(p.dir); code != ui.ExitUsage || strings.Contains(said, "hunter2") || len(left) > 0 {
 		t.Errorf("a short token: exit code %d, files %v, %s", code, left, said)
 	}
 	const chosen = "a-token-that-somebody-chose"
-	t.Setenv(envToken, chosen)
+	t.Setenv(serve.EnvToken, chosen)
 	p.serveWithoutAccounts("db")
 	p.nobody().want(401, "GET /v1/info", "")
 	p.bearing(chosen).want(200, "GET /v1/info", "")

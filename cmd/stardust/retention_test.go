@@ -33,17 +33,17 @@ func (w *world) do(command string, args ...string) int64 {
 
 func (w *world) importText(into, text string, flags ...string) int64 {
 	w.Helper()
-	return w.do("import", append([]string{w.sourceOf(into, files{"f": text}), into, "--delete"}, flags...)...)
+	return w.do("import", append([]string{w.sourceOf(into, contents{"f": text}), into, "--delete"}, flags...)...)
 }
 
 // sourceOf fills the one local folder that is imported to a destination, and returns its path.
-func (w *world) sourceOf(into string, content files) string {
+func (w *world) sourceOf(into string, content contents) string {
 	return w.refill(filepath.Join("source"+strings.ReplaceAll(into, "/", "-"), into), content)
 }
 
 func (w *world) putText(to, text string) int64 {
 	w.Helper()
-	return w.do("put", filepath.Join(w.local(files{"f": text}), "f"), to, "-p")
+	return w.do("put", filepath.Join(w.local(contents{"f": text}), "f"), to, "-p")
 }
 
 // contentsOf returns what the readable revisions show at a path, each content once.
@@ -267,7 +267,7 @@ func TestRetentionKeepsWhatItPromises(t *testing.T) {
 		},
 		"a tag that moves says so": func(w *world) {
 			first := w.importText("/", "one", "--tag", "monthly")
-			_, _, said := w.command("import", w.file, w.local(files{"f": "two"}), "--tag", "monthly")
+			_, _, said := w.command("import", w.file, w.local(contents{"f": "two"}), "--tag", "monthly")
 			if !strings.Contains(said, "monthly moved from revision") {
 				w.Errorf("after revision %d it says %q", first, said)
 			}
@@ -417,7 +417,7 @@ func TestASeriesLastsUntilItsOwnerEndsIt(t *testing.T) {
 		},
 		"a container puts, and each night forgets": func(w *world) {
 			for night := range 6 {
-				w.do("put", filepath.Join(w.local(files{"f": fmt.Sprint(night)}), "f"), "/dump", "--host", fmt.Sprint("c", night))
+				w.do("put", filepath.Join(w.local(contents{"f": fmt.Sprint(night)}), "f"), "/dump", "--host", fmt.Sprint("c", night))
 				w.crowd(3)
 				w.do("forget", "--keep-last", "3")
 			}
@@ -482,7 +482,7 @@ func TestASeriesLastsUntilItsOwnerEndsIt(t *testing.T) {
 			w.keeps("/stays/out/f", "first in /stays", "second in /stays")
 		},
 		"the last import has a removed file": func(w *world) {
-			w.do("import", w.sourceOf("/home", files{"a[1]": "secret", "a1": "other"}), "/home")
+			w.do("import", w.sourceOf("/home", contents{"a[1]": "secret", "a1": "other"}), "/home")
 			w.do("rm", "/home/a[1]")
 			w.says(0, w.forgetWith("--keep-last", "1"), "the last import", `--pattern '/home/a\[1]'`)
 			w.do("forget", "--pattern", `/home/a\[1]`)
@@ -490,7 +490,7 @@ func TestASeriesLastsUntilItsOwnerEndsIt(t *testing.T) {
 			w.keeps("/home/a1", "other")
 		},
 		"the last put has another job's removed file": func(w *world) {
-			w.do("import", w.sourceOf("/home", files{"large": "large"}), "/home")
+			w.do("import", w.sourceOf("/home", contents{"large": "large"}), "/home")
 			w.putText("/note", "0")
 			w.putText("/note", "1")
 			w.importText("/home", "small")

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/cli"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/nodes"
@@ -93,7 +94,7 @@ func TestOvertakenLogSaysWhatWasForgotten(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			file := filepath.Join(t.TempDir(), "db")
-			command := func(e *env, line string) int {
+			command := func(e *cli.Env, line string) int {
 				words := strings.Fields(line)
 				return run(t.Context(), e, append([]string{words[0], file, "--quiet"}, words[1:]...))
 			}

@@ -2,8 +2,6 @@ package main
 
 import (
 	"cmp"
-	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -11,27 +9,22 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/stardustdb/stardust/cmd/stardust/internal/care"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/cli"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/files"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/mirrorcmd"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/past"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/serve"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/transfer"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
-)
-
-// The groups of commands in the help.
-const (
-	groupDaily    = "daily"
-	groupMirror   = "mirror"
-	groupTransfer = "transfer"
-	groupLook     = "look"
-	groupChange   = "change"
-	groupPast     = "past"
-	groupCare     = "care"
-	groupBuckets  = "buckets"
 )
 
 // defaultLockTimeout is how long a command waits for another writer.
 const defaultLockTimeout = 5 * time.Second
 
 // newRootCommand returns the whole command line.
-func newRootCommand(e *env) *cobra.Command {
+func newRootCommand(e *cli.Env) *cobra.Command {
 	var wantsVersion bool
 	root := &cobra.Command{
 		Use:   "stardust",
@@ -57,7 +50,7 @@ or output. Results go to standard output, and all else to standard error.
 Ctrl-C or SIGTERM stops a command, and every commit stays whole. A large command makes
 several commits, so it may be partly done. It then says what it has kept.
 Exit codes: 0 done, 1 something failed, 2 invalid usage, 130 interrupted.`,
-		Args:          requireArguments(0, -1),
+		Args:          cli.RequireArguments(0, -1),
 		SilenceErrors: true,
 		SilenceUsage:  true,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -65,16 +58,16 @@ Exit codes: 0 done, 1 something failed, 2 invalid usage, 130 interrupted.`,
 				printVersion(e)
 				return nil
 			}
-			return runGroup(cmd, args)
+			return cli.RunGroup(cmd, args)
 		},
-		ValidArgsFunction: complete(e, completeNothing),
+		ValidArgsFunction: cli.Complete(e, cli.CompleteNothing),
 	}
 	root.SetOut(e.Out)
 	root.SetErr(e.Err)
 	root.SetIn(e.In)
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		if args := cmd.Flags().Args(); cmd.HasSubCommands() && len(args) > 0 {
-			return runGroup(cmd, args) // the flag is of a command that does not exist
+			return cli.RunGroup(cmd, args) // the flag is of a command that does not exist
 		}
 		return ui.Usage(withDashAdvice(cmd, err))
 	})
@@ -84,26 +77,25 @@ Exit codes: 0 done, 1 something failed, 2 invalid usage, 130 interrupted.`,
 	flags.BoolVar(&e.AcceptMissingLog, "accept-missing-log", false, "open a database whose log is missing, losing the latest commits")
 	flags.StringVar(&e.Upstream, "upstream", "", "use FILE as a replica of the database at this bucket URL; writes reach the bucket before the command exits")
 	flags.BoolVar(&e.StaleReads, "stale-reads", false, "with a bucket, read without asking it first: faster, and works in an outage, but may miss other machines' latest writes")
-	flags.DurationVar(&e.outageTimeout, outageFlag, open.DefaultOutageTimeout, "wait this long for a bucket that does not answer; without it only jobs wait, such as import, export or push, for 10m")
+	flags.DurationVar(&e.OutageTimeout, outageFlag, open.DefaultOutageTimeout, "wait this long for a bucket that does not answer; without it only jobs wait, such as import, export or push, for 10m")
 	flags.Lookup(outageFlag).DefValue = "0" // the help omits this default
 	e.Keys.AddFlags(flags)
 	addBandwidthFlags(e, flags)
 	flags.BoolVarP(&e.Quiet, "quiet", "q", false, "hide the progress bar and notices")
 	flags.BoolVarP(&e.Verbose, "verbose", "v", false, "log database activity to standard error")
 	root.AddGroup(
-		&cobra.Group{ID: groupDaily, Title: "The database, in daily use:"},
-		&cobra.Group{ID: groupMirror, Title: "The mirror:"},
-		&cobra.Group{ID: groupTransfer, Title: "Move files in and out:"},
-		&cobra.Group{ID: groupLook, Title: "Inspect:"},
-		&cobra.Group{ID: groupChange, Title: "Change:"},
-		&cobra.Group{ID: groupPast, Title: "History:"},
-		&cobra.Group{ID: groupCare, Title: "Maintenance:"},
-		&cobra.Group{ID: groupBuckets, Title: "Buckets:"},
+		&cobra.Group{ID: cli.GroupDaily, Title: "The database, in daily use:"},
+		&cobra.Group{ID: cli.GroupMirror, Title: "The mirror:"},
+		&cobra.Group{ID: cli.GroupTransfer, Title: "Move files in and out:"},
+		&cobra.Group{ID: cli.GroupLook, Title: "Inspect:"},
+		&cobra.Group{ID: cli.GroupChange, Title: "Change:"},
+		&cobra.Group{ID: cli.GroupPast, Title: "History:"},
+		&cobra.Group{ID: cli.GroupCare, Title: "Maintenance:"},
+		&cobra.Group{ID: cli.GroupBuckets, Title: "Buckets:"},
 	)
-	for _, newCommand := range append(commands(), manCommands()...) {
-		cmd := newCommand(e)
+	for _, cmd := range commands(e) {
 		if slices.Contains(dailyCommands(), cmd.Name()) {
-			cmd.GroupID = groupDaily
+			cmd.GroupID = cli.GroupDaily
 		}
 		root.AddCommand(cmd)
 	}
@@ -121,46 +113,16 @@ func dailyCommands() []string {
 	return strings.Fields("put find rm undo cat ls get log import export forget mount")
 }
 
-// commands are the constructors of all commands and groups of commands.
-func commands() []func(*env) *cobra.Command {
-	return []func(*env) *cobra.Command{
-		newCreateCommand, newCompressionCommand, newFastCommitsCommand,
-		newImportCommand, newExportCommand, newPutCommand, newGetCommand, newTarCommand, newUntarCommand, newWatchCommand, newMountCommand,
-		newLsCommand, newTreeCommand, newCatCommand, newStatCommand, newFindCommand, newDuCommand,
-		newMkdirCommand, newCpCommand, newMvCommand, newRmCommand, newPatchCommand,
-		newLogCommand, newDiffCommand, newTagCommand, newRestoreCommand, newUndoCommand, newBranchCommand, newMergeCommand, newForgetCommand,
-		newKeyCommand, newInfoCommand, newCheckCommand, newBackupCommand, newCompactCommand, newSalvageCommand, newHealCommand,
-		newPushCommand, newCloneCommand, newPullCommand, newReplicateCommand, newFsckCommand, newGCCommand, newStoreCommand, newMirrorCommand, newSlateDBCommand,
-		newServeCommand, newUserCommand, newTokenCommand, newShareCommand,
-		newDemoCommand, newVersionCommand,
-	}
-}
-
-// runGroup runs a command that only groups others: it prints help, or reports an unknown subcommand.
-func runGroup(cmd *cobra.Command, args []string) error {
-	if len(args) == 0 {
-		cmd.SetOut(cmd.ErrOrStderr())
-		if err := cmd.Help(); err != nil {
-			return err
-		}
-		return ui.Usagef("a subcommand is required")
-	}
-	text := fmt.Sprintf("there is no command %q", args[0])
-	cmd.SuggestionsMinimumDistance = min(2, len(args[0])/2) // or every short command would resemble a short word
-	similar := cmd.SuggestionsFor(args[0])
-	isVerb := slices.ContainsFunc(cmd.Commands(), func(c *cobra.Command) bool { return slices.Contains(c.SuggestFor, args[0]) })
-	if _, err := os.Stat(args[0]); err == nil && !cmd.HasParent() && !isVerb {
-		return ui.Usagef("%s; the command comes first, such as %s", text, ui.Command("ls", args[0]))
-	}
-	if len(similar) > 0 {
-		slices.Sort(similar)
-		text += "; did you mean " + strings.Join(slices.Compact(similar), " or ") + "?"
-	}
-	return ui.Usagef("%s", text)
+// commands returns all commands and groups of commands.
+func commands(e *cli.Env) []*cobra.Command {
+	return slices.Concat(
+		files.Commands(e), transfer.Commands(e), past.Commands(e, care.Compact), care.Commands(e), serve.Commands(e), mirrorcmd.Commands(e),
+		manCommands(e), []*cobra.Command{newDemoCommand(e), newVersionCommand(e)},
+	)
 }
 
 // checkBeforeRunning gives the commands of a group the checks that all command lines share.
-func checkBeforeRunning(e *env, group *cobra.Command) {
+func checkBeforeRunning(e *cli.Env, group *cobra.Command) {
 	for _, cmd := range group.Commands() {
 		cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
 			if err := checkFlagGroups(cmd); err != nil {
@@ -169,7 +131,7 @@ func checkBeforeRunning(e *env, group *cobra.Command) {
 			if err := refuseUnsetVariables(cmd, args); err != nil {
 				return err
 			}
-			noteRevisionsLikeYears(e, cmd)
+			cli.NoteRevisionsLikeYears(e, cmd)
 			e.TakesBuckets = acceptsBucketURL(cmd)
 			if err := checkSeries(e, cmd, args); err != nil {
 				return err
@@ -187,7 +149,7 @@ func checkBeforeRunning(e *env, group *cobra.Command) {
 
 // checkFlagGroups turns flags that exclude each other into usage errors, in words.
 func checkFlagGroups(cmd *cobra.Command) error {
-	if upstream := cmd.Flags().Lookup("upstream"); upstream != nil && upstream.Changed && cmd.GroupID == groupBuckets {
+	if upstream := cmd.Flags().Lookup("upstream"); upstream != nil && upstream.Changed && cmd.GroupID == cli.GroupBuckets {
 		return ui.Usagef("--upstream is for commands that work on a database; %s takes URLs as arguments", cmd.Name())
 	}
 	if cmd.ValidateFlagGroups() == nil {

@@ -21,7 +21,7 @@ func (w *world) offersNoEnd(said string) {
 }
 
 // refill replaces the files of a local folder, and returns its path.
-func (w *world) refill(folder string, content files) string {
+func (w *world) refill(folder string, content contents) string {
 	path := filepath.Join(w.dir, folder)
 	w.must(os.RemoveAll(path))
 	w.must(os.MkdirAll(filepath.Dir(path), 0o700))
@@ -37,9 +37,9 @@ func TestEachRecurringSourceKeepsItsBackups(t *testing.T) {
 		"two sites look alike, and one is emptied": func(w *world) {
 			for night := range 6 {
 				for _, site := range []string{"shop", "blog"} {
-					content := files{"lib1": "", "lib2": "", site: fmt.Sprint(night)}
+					content := contents{"lib1": "", "lib2": "", site: fmt.Sprint(night)}
 					if night == 5 && site == "shop" {
-						content = files{"lib1": ""}
+						content = contents{"lib1": ""}
 					}
 					w.do("import", w.refill(site, content), "--delete", "--strict")
 				}
@@ -56,7 +56,7 @@ func TestEachRecurringSourceKeepsItsBackups(t *testing.T) {
 		"weekday snapshots are no pile, and their old series idle": func(w *world) {
 			night := func(n int, flags ...string) string {
 				w.pass(aDay)
-				w.do("import", append([]string{w.refill(fmt.Sprint("day", n%7), files{"f": fmt.Sprint(n)}), "--delete"}, flags...)...)
+				w.do("import", append([]string{w.refill(fmt.Sprint("day", n%7), contents{"f": fmt.Sprint(n)}), "--delete"}, flags...)...)
 				return w.says(0, w.forgetWith("--keep-last", "1"))
 			}
 			for n := range 14 {
@@ -70,21 +70,21 @@ func TestEachRecurringSourceKeepsItsBackups(t *testing.T) {
 		},
 		"dated snapshots with --into are told the form that works": func(w *world) {
 			for night := range 6 {
-				w.do("import", w.refill(fmt.Sprint("home-", night), files{"f": ""}), "--into", "/", "--delete")
+				w.do("import", w.refill(fmt.Sprint("home-", night), contents{"f": ""}), "--into", "/", "--delete")
 			}
 			w.offersNoEnd(w.says(0, w.forgetWith("--keep-last", "1"), "SNAPSHOT /home --delete --series"))
 		},
 		"a folder's only backup stays beside another's nights, also when those get a name": func(w *world) {
-			w.do("import", w.refill("Documents", files{"f": "thesis"}), "--delete")
+			w.do("import", w.refill("Documents", contents{"f": "thesis"}), "--delete")
 			for night, flags := range [][]string{nil, nil, nil, {"--series", "pictures"}, {"--series", "pictures"}} {
-				w.do("import", append([]string{w.refill("Pictures", files{"f": fmt.Sprint(night)}), "--delete"}, flags...)...)
+				w.do("import", append([]string{w.refill("Pictures", contents{"f": fmt.Sprint(night)}), "--delete"}, flags...)...)
 				w.do("forget", "--keep-last", "1")
 			}
 			w.keeps("/f", "thesis", "2", "4")
 		},
 		"dated snapshots pile up until a name adopts them": func(w *world) {
 			night := func(n int, flags ...string) {
-				w.do("import", append([]string{w.refill(fmt.Sprint("snapshot-", n), files{"f": fmt.Sprint(n)}), "/snap", "--delete"}, flags...)...)
+				w.do("import", append([]string{w.refill(fmt.Sprint("snapshot-", n), contents{"f": fmt.Sprint(n)}), "/snap", "--delete"}, flags...)...)
 			}
 			for n := range 7 {
 				night(n)
@@ -104,10 +104,10 @@ func TestEachRecurringSourceKeepsItsBackups(t *testing.T) {
 			w.keeps("/snap/f", "7", "9") // the crowd's last backup has the seventh
 		},
 		"a name leaves another machine's only backup alone": func(w *world) {
-			w.do("import", w.refill("laptop", files{"f": "thesis"}), "--host", "laptop")
+			w.do("import", w.refill("laptop", contents{"f": "thesis"}), "--host", "laptop")
 			for n := range 9 {
 				flags := map[int][]string{8: {"--series", "home"}}[n]
-				w.do("import", append([]string{w.refill(fmt.Sprint("snapshot-", n), files{"f": fmt.Sprint(n)})}, flags...)...)
+				w.do("import", append([]string{w.refill(fmt.Sprint("snapshot-", n), contents{"f": fmt.Sprint(n)})}, flags...)...)
 			}
 			w.do("forget", "--keep-last", "1")
 			w.keeps("/f", "thesis", "8")
@@ -115,7 +115,7 @@ func TestEachRecurringSourceKeepsItsBackups(t *testing.T) {
 		"machines that share a name keep their own backups": func(w *world) {
 			for n := range 6 {
 				for _, host := range []string{"laptop", "server"}[n/3:] {
-					w.do("import", w.refill(host, files{"f": fmt.Sprint(n)}), "/"+host, "--host", host, "--series", "home")
+					w.do("import", w.refill(host, contents{"f": fmt.Sprint(n)}), "/"+host, "--host", host, "--series", "home")
 				}
 				w.do("forget", "--keep-last", "2")
 			}
@@ -125,18 +125,18 @@ func TestEachRecurringSourceKeepsItsBackups(t *testing.T) {
 			want := []string{}
 			for n := range 8 {
 				want = append(want, fmt.Sprint(n))
-				w.do("import", w.refill(fmt.Sprint("snapshot-", n), files{"f": fmt.Sprint(n)}), "--host", "retired")
+				w.do("import", w.refill(fmt.Sprint("snapshot-", n), contents{"f": fmt.Sprint(n)}), "--host", "retired")
 			}
-			w.do("import", w.refill("snapshot-8", files{"f": "8"}), "--series", "home")
+			w.do("import", w.refill("snapshot-8", contents{"f": "8"}), "--series", "home")
 			w.says(1, w.forgetWith("--keep-last", "1"), "--end-series")
 			w.keeps("/f", append(want, "8")...)
 		},
 		"cards that only add files are no pile": func(w *world) {
 			for n := range 9 {
-				w.do("import", w.refill(fmt.Sprint("card-", n), files{fmt.Sprint(n, ".jpg"): fmt.Sprint(n)}))
+				w.do("import", w.refill(fmt.Sprint("card-", n), contents{fmt.Sprint(n, ".jpg"): fmt.Sprint(n)}))
 			}
 			w.says(0, w.forgetWith("--keep-last", "1"))
-			w.do("import", w.refill("card-9", files{"0.jpg": "another"}))
+			w.do("import", w.refill("card-9", contents{"0.jpg": "another"}))
 			w.says(1, w.forgetWith("--keep-last", "1"), "--series NAME")
 		},
 		"a name that is in use adopts nothing, and a tag settles a pile": func(w *world) {
@@ -144,7 +144,7 @@ func TestEachRecurringSourceKeepsItsBackups(t *testing.T) {
 			want := []string{}
 			for n := range 8 {
 				want = append(want, fmt.Sprint(n))
-				w.do("import", w.refill(fmt.Sprint("folder", n), files{"f": fmt.Sprint(n)}), "--delete")
+				w.do("import", w.refill(fmt.Sprint("folder", n), contents{"f": fmt.Sprint(n)}), "--delete")
 			}
 			last := w.latest()
 			w.importText("/", "named 1", "--series", "job")
@@ -158,7 +158,7 @@ func TestEachRecurringSourceKeepsItsBackups(t *testing.T) {
 		"many folders that have run again are no pile": func(w *world) {
 			for night := range 2 {
 				for n := range 9 {
-					w.do("import", w.refill(fmt.Sprint("folder", n), files{fmt.Sprint("f", n): fmt.Sprint(night)}))
+					w.do("import", w.refill(fmt.Sprint("folder", n), contents{fmt.Sprint("f", n): fmt.Sprint(night)}))
 				}
 			}
 			for range 2 {
@@ -166,10 +166,10 @@ func TestEachRecurringSourceKeepsItsBackups(t *testing.T) {
 			}
 		},
 		"a purge of a source's name joins no series": func(w *world) {
-			w.do("import", w.refill("a", files{"f": "only", "a": "1", "b": "2"}), "--delete")
-			w.do("import", w.refill("b", files{"f": "first"}), "--delete")
+			w.do("import", w.refill("a", contents{"f": "only", "a": "1", "b": "2"}), "--delete")
+			w.do("import", w.refill("b", contents{"f": "first"}), "--delete")
 			w.do("forget", "--path", "/a", "--path", "/b")
-			w.do("import", w.refill("b", files{"f": "second"}), "--delete")
+			w.do("import", w.refill("b", contents{"f": "second"}), "--delete")
 			w.do("forget", "--keep-last", "1")
 			w.keeps("/f", "only", "second")
 		},
@@ -181,7 +181,7 @@ func TestEachRecurringSourceKeepsItsBackups(t *testing.T) {
 					return err
 				}))
 			}
-			w.do("import", w.refill("job", files{"f": "2"}), "--delete")
+			w.do("import", w.refill("job", contents{"f": "2"}), "--delete")
 			w.do("forget", "--keep-last", "2")
 			w.keeps("/f", "1", "other", "2")
 			w.do("forget", "--keep-last", "1")

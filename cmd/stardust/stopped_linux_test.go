@@ -11,7 +11,9 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stardustdb/stardust/cmd/stardust/internal/cli"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/transfer"
 	"github.com/stardustdb/stardust/internal/nodes"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
@@ -30,17 +32,17 @@ func TestWatchEndsBesideAStoppedHolder(t *testing.T) {
 	defer kill(holder)
 	dismissing, dismiss := context.WithCancel(t.Context())
 	defer dismiss()
-	e := newEnv()
+	e := cli.NewEnv()
 	e.Err = io.Discard
-	session := watchSession{e: e, file: filepath.Join(dir, "db"), dismissing: dismissing}
+	session := transfer.WatchSession{Env: e, File: filepath.Join(dir, "db"), Dismissing: dismissing}
 	var lost error
-	err := session.run(t.Context(), false, func(s *open.Session) error {
+	err := session.Run(t.Context(), false, func(s *open.Session) error {
 		err := suspend(holder)
 		dismiss()
 		_, _, lost = nodes.MakeDirectories(s.Tree, "by watch")
 		return err
 	})
-	err = errors.Join(err, session.wait())
+	err = errors.Join(err, session.Wait())
 	if err != nil || lost == nil {
 		t.Errorf("the session: %v; the write: %v", err, lost)
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/cli"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 )
 
@@ -16,7 +17,7 @@ func TestCleanPathStaysInTheRoot(t *testing.T) {
 		"a": "a", "/a/": "a", "a//b": "a/b", "./a/./b": "a/b", "a/../b": "b", "a/../..": "",
 		"/ a ": " a ", "..a": "..a", `..\a`: `..\a`,
 	} {
-		if got := cleanPath(path); got != want {
+		if got := cli.CleanPath(path); got != want {
 			t.Errorf("cleanPath(%q) = %q, want %q", path, got, want)
 		}
 	}
@@ -26,11 +27,11 @@ func TestSplitPathAndJoinAreInverse(t *testing.T) {
 	for path, want := range map[string][2]string{
 		"": {"", ""}, "a": {"", "a"}, "a/b": {"a", "b"}, "a/b/c": {"a/b", "c"},
 	} {
-		directory, name := splitPath(path)
+		directory, name := cli.SplitPath(path)
 		if directory != want[0] || name != want[1] {
 			t.Errorf("splitPath(%q) = %q, %q", path, directory, name)
 		}
-		if got := join(directory, name); got != path {
+		if got := cli.JoinPath(directory, name); got != path {
 			t.Errorf("join(%q, %q) = %q", directory, name, got)
 		}
 	}
@@ -48,7 +49,7 @@ func TestDirectoriesMayBeMadeByAnotherMeanwhile(t *testing.T) {
 		var all sync.WaitGroup
 		for j := range 4 {
 			all.Go(func() {
-				if err := makeDirectories(s, fmt.Sprintf("%d/photos/%d", i, j)); err != nil {
+				if err := cli.MakeDirectories(s, fmt.Sprintf("%d/photos/%d", i, j)); err != nil {
 					t.Error(err)
 				}
 			})

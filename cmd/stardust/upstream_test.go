@@ -15,6 +15,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/cli"
 	"github.com/stardustdb/stardust/gateway/dbstore"
 	"github.com/stardustdb/stardust/gateway/s3"
 	"github.com/stardustdb/stardust/internal/gateway/api"
@@ -25,8 +26,8 @@ import (
 
 // The writer is still running when the second replica starts, so it cannot have pushed on exit.
 func TestAnS3WriteReachesAnotherReplica(t *testing.T) {
-	t.Setenv(envAccessKey, "access")
-	t.Setenv(envSecretKey, "secret")
+	t.Setenv(cli.EnvAccessKey, "access")
+	t.Setenv(cli.EnvSecretKey, "secret")
 	dir, bucket := t.TempDir(), "file://"+t.TempDir()
 	succeeds(t, dir, "create "+bucket)
 	writer := connectS3(serveSocket(t, filepath.Join(dir, "one"), "--upstream", bucket), "access", "secret")

@@ -67,6 +67,13 @@ var rules = []rule{
 	{"history", []string{module + "/objectstore", module + "/gateway", module + "/bucketdb", "net/http"}, "the history is read through the root's API alone"},
 	{"cmd/stardust/internal/ui", []string{module + "/cmd/stardust/internal/", module + "/gateway", "github.com/spf13/"}, "the terminal knows no command and opens nothing"},
 	{"cmd/stardust/internal/open", []string{module + "/cmd/stardust/internal/demo", module + "/gateway", "github.com/spf13/cobra"}, "opening knows no command"},
+	{"cmd/stardust/internal/cli", rooms("files", "transfer", "past", "care", "serve", "mirrorcmd"), "what the commands share knows no command"},
+	{"cmd/stardust/internal/files", rooms("transfer", "past", "care", "serve", "mirrorcmd"), "commands share code through cli"},
+	{"cmd/stardust/internal/transfer", rooms("files", "past", "care", "serve", "mirrorcmd"), "commands share code through cli"},
+	{"cmd/stardust/internal/past", rooms("files", "care", "serve", "mirrorcmd"), "commands share code through cli; only diff runs an import"},
+	{"cmd/stardust/internal/care", rooms("files", "transfer", "past", "serve", "mirrorcmd"), "commands share code through cli"},
+	{"cmd/stardust/internal/serve", rooms("files", "transfer", "past", "care", "mirrorcmd"), "commands share code through cli"},
+	{"cmd/stardust/internal/mirrorcmd", rooms("files", "transfer", "past", "care", "serve"), "commands share code through cli"},
 	{"cmd/stardust/internal/demo", []string{module + "/cmd/stardust/internal/open", "github.com/spf13/"}, "the demo reaches commands through the functions that it is given"},
 	{"internal/base/treepath", []string{module + "/", "net/http"}, "the order of paths depends on nothing of ours"},
 	{"internal/base/crc", []string{module + "/", "net/http"}, "checksums depend on nothing of ours"},
@@ -219,4 +226,12 @@ func own(dep, folder string) bool {
 		top = folder
 	}
 	return strings.HasPrefix(dep, module+"/"+top)
+}
+
+// rooms returns the import paths of packages of the command.
+func rooms(names ...string) (paths []string) {
+	for _, name := range names {
+		paths = append(paths, module+"/cmd/stardust/internal/"+name)
+	}
+	return paths
 }

@@ -1,0 +1,94 @@
+package files
+
+import (
+	"context"
+	"errors"
+
+	"github.com/spf13/cobra"
+
+	"github.com/stardustdb/stardust/cmd/stardust/internal/cli"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/internal/db/core"
+)
+
+// cpAdvice is the advice for a user who tries to copy into or out of the database with cp.
+const cpAdvice = "cp works within the database; put stores local files, and get copies files out"
+
+func newCpCommand(e *cli.Env) *cobra.Command {
+	var at cli.RevisionFlag
+	cmd := &cobra.Command{
+		Use:   "cp FILE SOURCE... DEST",
+		Short: "Copy files and directories within the database",
+		Long: `Copy each SOURCE in the database to DEST, with its attributes and all that is beneath
+it. If DEST is a directory or ends in a slash, or if there are several sources, they
+are copied into it under their own names.
+
+No content is read or stored, so a copy is fast and needs no space for content. An
+existing file gets a new version, and an existing directory keeps its other entries.`,
+		Example: `  stardust cp notes.stardust essays essays-2026
+  stardust cp notes.stardust todo.txt old-todo.txt --at yesterday`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			err := cli.RequireArguments(3, -1)(cmd, args)
+			if err != nil {
+				return ui.Usagef("%w; %s", err, cpAdvice)
+			}
+			return nil
+		},
+		GroupID: cli.GroupChange,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			err := cli.WriteAsOneRun(cmd.Context(), e, args[0], false, core.RunOptions{Command: "cp"}, func(ctx context.Context, s *open.Session) error {
+				return runCp(ctx, e, s, &at, args[1:len(args)-1], args[len(args)-1])
+			})
+			return ui.Stopped(cmd.Context(), err, "what was copied so far is kept")
+		},
+		ValidArgsFunction: cli.Complete(e, cli.CompleteFile, cli.CompletePath),
+	}
+	cmd.Flags().Var(&at, "at", "copy from this revision, tag or time (see stardust log)")
+	return cmd
+}
+
+func runCp(ctx context.Context, e *cli.Env, s *open.Session, at *cli.RevisionFlag, sources []string, to string) error {
+	then, err := at.ForPaths(sources...).View(s.DB, &e.Terminal)
+	if err != nil {
+		return err
+	}
+	from := &open.Session{DB: s.DB, Tree: then.Tree().WithContext(ctx), File: s.File}
+	d, err := cli.FindDestination(s, to, len(sources) > 1)
+	if err != nil {
+		return err
+	}
+	pairs := make([]history.Pair, len(sources))
+	for i, source := range sources { // a mistake in any source is found before the first is copied
+		pairs[i], err = resolveCopyPair(from, cli.CleanPath(source), d, at.IsSet)
+		if err != nil {
+			return err
+		}
+	}
+	if err := cli.RefuseSameNames(sources, cli.CleanPath); err != nil {
+		return err
+	}
+	var incomplete []error
+	for _, pair := range pairs {
+		report, err := history.Copy(ctx, s.DB, from.Tree, pair.From, pair.To, &history.CopyOptions{Merge: true})
+		if _, hasFinished := errors.AsType[*history.IncompleteError](err); err != nil && !hasFinished {
+			return ui.About(cli.AbsolutePath(pair.From), err)
+		}
+		incomplete = append(incomplete, err)
+		for _, conflict := range report.Conflicts {
+			e.Notice("failed: %s", ui.Explain(conflict))
+		}
+	}
+	return errors.Join(incomplete...)
+}
+
+// resolveCopyPair checks that a source exists, and returns it with the path of its copy.
+func resolveCopyPair(from *open.Session, source string, d cli.Destination, isFromPast bool) (history.Pair, error) {
+	r, err := cli.ResolvePath(from, source)
+	pair := history.Pair{From: source, To: d.PathFor(r.Name)}
+	if err == nil && pair.From == cli.CleanPath(pair.To) && !isFromPast {
+		err = ui.About(cli.AbsolutePath(source), errors.New("would be copied onto itself"))
+	}
+	return pair, err
+}
