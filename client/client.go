@@ -157,6 +157,11 @@ type Info struct {
 	// AttributeIndex and ElementIndex are those of [stardust.Info]. They are false for a bounded client.
 	AttributeIndex bool `json:"attributeIndex"`
 	ElementIndex   bool `json:"elementIndex"`
+	// Database is the database's name for people, and Databases the path of the server's list of databases. Either may be empty.
+	Database  string `json:"database"`
+	Databases string `json:"databases"`
+	// Login is true if the server asks for an account or a token.
+	Login bool `json:"login"`
 }
 
 // Info returns what the database holds and what the client may do.

@@ -20,6 +20,7 @@ export type Info = Schemas['Info'];
 export type Outline = Schemas['Outline'];
 export type GrowthPoint = Schemas['GrowthPoint'];
 export type Sharing = Schemas['Sharing'];
+export type Meanwhile = Schemas['Meanwhile'];
 export type Transaction = Schemas['Transaction'];
 export type Unfinished = Schemas['Unfinished'];
 /** A node's attributes by name, or a merge patch of them. */
@@ -43,6 +44,8 @@ export class Problem extends Error {
   readonly code: string;
   /** The conflicts of a refused takeBack. */
   readonly report?: Schemas['ConflictReport'];
+  /** What has changed since the revision that a refused request has seen. */
+  readonly meanwhile?: Meanwhile;
 
   constructor(http: number, document?: Partial<Schemas['Problem']> | null) {
     super(document?.message ?? `the server returned ${http}`);
@@ -51,6 +54,7 @@ export class Problem extends Error {
     this.status = document?.status ?? '';
     this.code = document?.code ?? '';
     if (document?.report) this.report = document.report;
+    if (document?.meanwhile) this.meanwhile = document.meanwhile;
   }
 }
 
@@ -244,6 +248,11 @@ export class Stardust {
 
   /** Returns the present paths of what had some paths at a revision. What is not known to have moved keeps its path. */
   async locate(paths: string[], seen: number): Promise<string[]> { return (await this.#send('v1/locate', { paths, seen })).json() as Promise<string[]>; }
+
+  /** Says what has happened to some paths since a revision, and with beneath also to the files in them. It changes nothing. */
+  meanwhile(paths: string[], seen: number, options: { beneath?: boolean } = {}): Promise<Meanwhile> {
+    return this.#post('v1/meanwhile', { paths, seen, beneath: options.beneath });
+  }
 
   /** Reads texts that a person has typed, such as 31.12.2026, as the values of attributes. It changes nothing. */
   async values(texts: string[], zone = ''): Promise<Schemas['TypedValue'][]> { return (await this.#send('v1/values', { texts, zone })).json() as Promise<Schemas['TypedValue'][]>; }

@@ -249,7 +249,7 @@ export interface paths {
         get?: never;
         /**
          * Make a directory and those that are missing on the way.
-         * @description One commit. An existing directory is returned unchanged.
+         * @description One commit. An existing directory is returned unchanged. Stardust-Seen is as in file-write, and the answer's Stardust-Path then says where the directory is.
          */
         put: operations["directory-make"];
         post?: never;
@@ -418,6 +418,26 @@ export interface paths {
          * @description The answer has a path with a leading slash for each. That is the given path unless the node is known to have moved to a place that the account may see. It changes nothing, but is for accounts that may write.
          */
         post: operations["locate"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/meanwhile": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Say what has happened to some paths since a revision.
+         * @description A node that was moved to where the account may not look counts as removed. It changes nothing, and is refused for a link.
+         */
+        post: operations["meanwhile"];
         delete?: never;
         options?: never;
         head?: never;
@@ -1060,7 +1080,7 @@ export interface paths {
         head: operations["upload-offset"];
         /**
          * Add bytes to an upload.
-         * @description Bytes that arrive count even when the connection breaks. With the last, the file is written, and the answer has its ETag and Stardust-Revision.
+         * @description Bytes that arrive count even when the connection breaks. With the last, the file is written, and the answer has its ETag, its Stardust-Revision, and in Stardust-Created whether it is new.
          */
         patch: operations["upload-append"];
         trace?: never;
@@ -1092,6 +1112,16 @@ export interface components {
         ArchiveForm: {
             /** @description A JSON array of paths within the directory. */
             only: string;
+        };
+        Breach: {
+            /** @enum {string} */
+            action: "created" | "changed" | "replaced" | "moved" | "removed";
+            /** @enum {string} */
+            kind: "file" | "directory";
+            /** @description It begins with a slash. */
+            path: string;
+            /** @description Where a moved node is now. */
+            to?: string;
         };
         Change: {
             /**
@@ -1176,6 +1206,8 @@ export interface components {
             attributes: string[];
             /** @description A condition for each thing that where asks to leave out, such as labels=keep for labels!=keep. */
             exclusions?: string[];
+            /** @description A typed condition compares by <, <=, > or >=, so a search with uncompared may find something. */
+            hasRange?: boolean;
             /**
              * @description With asWords, conditions find only files.
              * @enum {string}
@@ -1216,8 +1248,18 @@ export interface components {
             freeNames?: boolean;
             /** @description The path of a directory; empty for the root. */
             into: string;
+            /**
+             * Format: int64
+             * @description The revision in which the directory was chosen. If it has been moved since, the request follows it.
+             */
+            intoSeen?: number;
             /** @description The paths of files and directories, whose copies have the same names. */
             paths: string[] | null;
+            /**
+             * Format: int64
+             * @description The revision in which the paths were chosen. If they have changed since, the request fails with the code changed_meanwhile. 0 skips the check.
+             */
+            seen?: number;
         };
         CopyRequest: {
             /**
@@ -1271,6 +1313,11 @@ export interface components {
             /** @description There are no earlier ones. */
             complete: boolean;
             deleted: components["schemas"]["Deletion"][];
+            /**
+             * Format: int64
+             * @description The latest revision when the list was begun.
+             */
+            revision?: number;
         };
         Difference: {
             /** @enum {string} */
@@ -1330,47 +1377,6 @@ export interface components {
             size?: number;
             /** @description It is a symbolic link, whose content is its target. */
             symlink?: boolean;
-        };
-        ErrorDetail: {
-            /** @description Where the error occurred, e.g. 'body.items[3].tags' or 'path.thing-id' */
-            location?: string;
-            /** @description Error message text */
-            message?: string;
-            /** @description The value at the given location */
-            value?: unknown;
-        };
-        ErrorModel: {
-            /**
-             * @description A human-readable explanation specific to this occurrence of the problem.
-             * @example Property foo is required but is missing.
-             */
-            detail?: string;
-            /** @description Optional list of individual error details */
-            errors?: components["schemas"]["ErrorDetail"][] | null;
-            /**
-             * Format: uri
-             * @description A URI reference that identifies the specific occurrence of the problem.
-             * @example https://example.com/error-log/abc123
-             */
-            instance?: string;
-            /**
-             * Format: int64
-             * @description HTTP status code
-             * @example 400
-             */
-            status?: number;
-            /**
-             * @description A short, human-readable summary of the problem type. This value should not change between occurrences of the error.
-             * @example Bad Request
-             */
-            title?: string;
-            /**
-             * Format: uri
-             * @description A URI reference to human-readable documentation for the error.
-             * @default about:blank
-             * @example https://example.com/errors/example
-             */
-            type: string;
         };
         Facet: {
             /**
@@ -1473,6 +1479,10 @@ export interface components {
             chunkBytes?: number;
             /** Format: int64 */
             chunks?: number;
+            /** @description The database's name for people. A link is not told. */
+            database?: string;
+            /** @description The path of the list of the server's databases, if it has such a list. */
+            databases?: string;
             /** Format: int64 */
             directories?: number;
             /** @description The file has the index of elements and members. A bounded client is always told false. */
@@ -1489,6 +1499,8 @@ export interface components {
             files?: number;
             /** Format: int64 */
             lastRevision: number;
+            /** @description The server asks for an account or a token. */
+            login?: boolean;
             /** @description The caller's name, if known. */
             name?: string;
             /**
@@ -1569,6 +1581,34 @@ export interface components {
             /** Format: int64 */
             size: number;
         };
+        Meanwhile: {
+            /** @description The changes of files beneath those paths: the first 20 of each action. */
+            beneath: components["schemas"]["Breach"][];
+            /** @description One for each of the paths that has changed. */
+            changes: components["schemas"]["Breach"][];
+            /** @description By action, the number of all changes of files beneath those paths. */
+            counts: {
+                [key: string]: number;
+            };
+            /**
+             * Format: int64
+             * @description The latest revision, up to which this tells.
+             */
+            revision: number;
+            /** @description The earlier revision is not in the history, so anything may have changed. */
+            unknown?: boolean;
+        };
+        MeanwhileRequest: {
+            /** @description Also compare the files beneath directories. */
+            beneath?: boolean;
+            /** @description The paths of files and directories. */
+            paths: string[] | null;
+            /**
+             * Format: int64
+             * @description The revision in which they had those paths.
+             */
+            seen: number;
+        };
         MoveEntityRequest: {
             /** Format: int64 */
             entity: number;
@@ -1588,8 +1628,18 @@ export interface components {
             freeNames?: boolean;
             /** @description The path of a directory; empty for the root. */
             into: string;
+            /**
+             * Format: int64
+             * @description The revision in which the directory was chosen. If it has been moved since, the request follows it.
+             */
+            intoSeen?: number;
             /** @description The paths of files and directories, which keep their names. */
             paths: string[] | null;
+            /**
+             * Format: int64
+             * @description The revision in which the paths were chosen. If they have changed since, the request fails with the code changed_meanwhile. 0 skips the check.
+             */
+            seen?: number;
         };
         MoveRequest: {
             /**
@@ -1601,6 +1651,11 @@ export interface components {
             from: string;
             /** @description Replace a node of the same kind; a directory only when it is empty. */
             replace?: boolean;
+            /**
+             * Format: int64
+             * @description The revision in which the paths were chosen. If they have changed since, the request fails with the code changed_meanwhile. 0 skips the check.
+             */
+            seen?: number;
             /** @description Its path from then on, in a directory that exists. */
             to: string;
         };
@@ -1667,6 +1722,8 @@ export interface components {
             add?: {
                 [key: string]: string[] | null;
             };
+            /** @description Remove also takes out the texts that differ in case or accents, and the numbers and booleans that are written so. */
+            anySpelling?: boolean;
             /** @description The values that these attributes must still have; null for a missing one. */
             expected?: {
                 [key: string]: unknown;
@@ -1681,6 +1738,11 @@ export interface components {
             remove?: {
                 [key: string]: string[] | null;
             };
+            /**
+             * Format: int64
+             * @description The revision in which the paths were chosen. If they have changed since, the request fails with the code changed_meanwhile. 0 skips the check.
+             */
+            seen?: number;
             /** @description By attribute, what its text in patch is read as, or the texts in its array: number, boolean, date, time or localTime. They are spelled as in a typed condition, such as 1250,50 or 31.12.2019. */
             types?: {
                 [key: string]: string;
@@ -1696,6 +1758,8 @@ export interface components {
             code?: string;
             /** @description As in RFC 9457: the message. */
             detail: string;
+            /** @description What has changed, with the code changed_meanwhile. */
+            meanwhile?: components["schemas"]["Meanwhile"];
             /** @description What happened, to which thing, and what to do. */
             message: string;
             /** @description The conflicts of an undo that asked for a report. */
@@ -1761,10 +1825,20 @@ export interface components {
             paths: string[] | null;
             /** @description Also remove the contents of directories. */
             recursive?: boolean;
+            /**
+             * Format: int64
+             * @description The revision in which the paths were chosen. If they have changed since, the request fails with the code changed_meanwhile. 0 skips the check.
+             */
+            seen?: number;
         };
         RestoreDeletedRequest: {
             /** @description The paths of deleted files and directories, as deleted-list has them. */
             paths: string[] | null;
+            /**
+             * Format: int64
+             * @description The revision in which the paths were chosen. If they have changed since, the request fails with the code changed_meanwhile. 0 skips the check.
+             */
+            seen?: number;
         };
         RestoreRequest: {
             /**
@@ -1774,8 +1848,19 @@ export interface components {
             at: number;
             /** @description Also remove the nodes and attributes that were added since. */
             exact?: boolean;
+            /** @description With exact, leave the nodes that were added since, and remove only attributes. */
+            keepAdded?: boolean;
             /** @description The paths of files and directories; an empty one is the root. */
             paths: string[] | null;
+            /**
+             * Format: int64
+             * @description The revision in which the paths were chosen. If they have changed since, the request fails with the code changed_meanwhile. 0 skips the check.
+             */
+            seen?: number;
+            /** @description For some of the paths, another path that is to get that state, such as the present path of a file that was moved. */
+            to?: {
+                [key: string]: string;
+            };
         };
         Share: {
             /**
@@ -1807,6 +1892,11 @@ export interface components {
              * @description How long the link works: a week by default, and a year at most.
              */
             seconds?: number;
+            /**
+             * Format: int64
+             * @description The revision in which the paths were chosen. If they have changed since, the request fails with the code changed_meanwhile. 0 skips the check.
+             */
+            seen?: number;
         };
         SharedChunk: {
             /** @description A file of different content has it too. */
@@ -2405,7 +2495,10 @@ export interface operations {
     copy: {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                /** @description A random text. A repeat of the request with the same key gets the first answer, and has no second effect. */
+                "Idempotency-Key"?: string;
+            };
             path?: never;
             cookie?: never;
         };
@@ -2440,7 +2533,10 @@ export interface operations {
     "copy-into": {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                /** @description A random text. A repeat of the request with the same key gets the first answer, and has no second effect. */
+                "Idempotency-Key"?: string;
+            };
             path?: never;
             cookie?: never;
         };
@@ -2485,6 +2581,8 @@ export interface operations {
                 words?: string[];
                 /** @description A condition such as owner!=ada or due<yesterday, or a filter in JSON. It may be repeated. */
                 where?: string[];
+                /** @description Instead of the matches, take the nodes that a range in a typed condition passes over because their value has another type, and that meet the other conditions. */
+                uncompared?: boolean;
                 /** @description Only nodes of this kind. */
                 kind?: "file" | "directory" | "symlink";
             };
@@ -2557,7 +2655,11 @@ export interface operations {
     "directory-make": {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                "Stardust-Seen"?: string;
+                /** @description A random text. A repeat of the request with the same key gets the first answer, and has no second effect. */
+                "Idempotency-Key"?: string;
+            };
             path: {
                 /** @description Names separated by slashes; empty for the root directory. */
                 path: string;
@@ -2616,6 +2718,8 @@ export interface operations {
                 words?: string[];
                 /** @description A condition such as owner!=ada or due<yesterday, or a filter in JSON. It may be repeated. */
                 where?: string[];
+                /** @description Instead of the matches, take the nodes that a range in a typed condition passes over because their value has another type, and that meet the other conditions. */
+                uncompared?: boolean;
                 /** @description Only nodes of this kind. */
                 kind?: "file" | "directory" | "symlink";
                 /** @description The attribute whose values are counted. */
@@ -3050,10 +3154,48 @@ export interface operations {
             };
         };
     };
-    move: {
+    meanwhile: {
         parameters: {
             query?: never;
             header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["MeanwhileRequest"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    /** @description The revision that the request made, or the last of its run; 0 if it made none. */
+                    "Stardust-Commit"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Meanwhile"];
+                };
+            };
+            /** @description An error */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    move: {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description A random text. A repeat of the request with the same key gets the first answer, and has no second effect. */
+                "Idempotency-Key"?: string;
+            };
             path?: never;
             cookie?: never;
         };
@@ -3088,7 +3230,10 @@ export interface operations {
     "move-into": {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                /** @description A random text. A repeat of the request with the same key gets the first answer, and has no second effect. */
+                "Idempotency-Key"?: string;
+            };
             path?: never;
             cookie?: never;
         };
@@ -3684,7 +3829,10 @@ export interface operations {
     patch: {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                /** @description A random text. A repeat of the request with the same key gets the first answer, and has no second effect. */
+                "Idempotency-Key"?: string;
+            };
             path?: never;
             cookie?: never;
         };
@@ -3807,7 +3955,10 @@ export interface operations {
     remove: {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                /** @description A random text. A repeat of the request with the same key gets the first answer, and has no second effect. */
+                "Idempotency-Key"?: string;
+            };
             path?: never;
             cookie?: never;
         };
@@ -3842,7 +3993,10 @@ export interface operations {
     restore: {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                /** @description A random text. A repeat of the request with the same key gets the first answer, and has no second effect. */
+                "Idempotency-Key"?: string;
+            };
             path?: never;
             cookie?: never;
         };
@@ -3875,7 +4029,10 @@ export interface operations {
     "deleted-restore": {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                /** @description A random text. A repeat of the request with the same key gets the first answer, and has no second effect. */
+                "Idempotency-Key"?: string;
+            };
             path?: never;
             cookie?: never;
         };
@@ -3920,6 +4077,8 @@ export interface operations {
                 words?: string[];
                 /** @description A condition such as owner!=ada or due<yesterday, or a filter in JSON. It may be repeated. */
                 where?: string[];
+                /** @description Instead of the matches, take the nodes that a range in a typed condition passes over because their value has another type, and that meet the other conditions. */
+                uncompared?: boolean;
                 /** @description Only nodes of this kind. */
                 kind?: "file" | "directory" | "symlink";
                 /** @description Return only these attributes. It may be repeated. */
@@ -4057,7 +4216,10 @@ export interface operations {
     "share-make": {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                /** @description A random text. A repeat of the request with the same key gets the first answer, and has no second effect. */
+                "Idempotency-Key"?: string;
+            };
             path?: never;
             cookie?: never;
         };
@@ -4093,7 +4255,10 @@ export interface operations {
     "share-revoke": {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                /** @description A random text. A repeat of the request with the same key gets the first answer, and has no second effect. */
+                "Idempotency-Key"?: string;
+            };
             path: {
                 id: string;
             };
@@ -4274,7 +4439,10 @@ export interface operations {
     undo: {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                /** @description A random text. A repeat of the request with the same key gets the first answer, and has no second effect. */
+                "Idempotency-Key"?: string;
+            };
             path?: never;
             cookie?: never;
         };

@@ -52,6 +52,7 @@ assert.deepEqual(await stardust.facets('labels', 'a'), [{ value: 'paid', count: 
 assert.deepEqual((await stardust.conditions('a', 'year > 2020')).attributes, ['year']);
 assert.equal((await stardust.tally(['a'])).directories, 1);
 assert.deepEqual(await stardust.locate(['a'], labeled), ['/a']);
+assert.deepEqual((await stardust.meanwhile(['a'], labeled)).changes.filter(({ action }) => action !== 'changed'), []);
 assert.deepEqual(await stardust.values(['9,5']), [{ json: '9.5' }]);
 assert.equal((await stardust.suggestions('a', 'pa'))[0]?.text, 'labels="paid"');
 await assert.rejects(stardust.find('a', { year: undefined }).next(), TypeError);

@@ -71,6 +71,7 @@ assert.equal((await ok(GET('/v1/count/{path}', { params: { path: { path: '' }, q
 assert.equal((await ok(GET('/v1/facets/{path}', { params: { path: { path: '' }, query: { attribute: 'color' } } }))).facets[0]?.value, 'red');
 assert.equal((await ok(POST('/v1/tally', { body: { paths: ['moved'] } }))).files, 1);
 assert.deepEqual(await ok(POST('/v1/locate', { body: { paths: ['copy'], seen: copy.revision } })), ['/moved']);
+assert.equal((await ok(POST('/v1/meanwhile', { body: { paths: ['copy'], seen: copy.revision } }))).changes[0]?.to, '/moved');
 assert.deepEqual(await ok(POST('/v1/values', { body: { texts: ['9,5'] } })), [{ json: '9.5' }]);
 assert.deepEqual((await ok(GET('/v1/conditions/{path}', { params: { path: { path: '' }, query: { text: 'color=red' } } }))).where, ['color=red']);
 assert.equal((await ok(GET('/v1/suggestions/{path}', { params: { path: { path: '' }, query: { text: 'color=' } } })))?.[0]?.value, 'red');

@@ -47,6 +47,9 @@ type FrontEndOptions struct {
 	// LooseAccents reads the search as the page's box does. Words and ValuePart ignore accents, an unquoted value in a
 	// typed condition ignores case and accents, and a number such as 1.250 is ambiguous.
 	LooseAccents bool
+	// Uncompared selects the nodes that a range in a typed condition passes over, because their value has another type
+	// than its bound, and that meet the other conditions.
+	Uncompared bool
 	// OmitTop leaves out the searched node itself.
 	OmitTop bool
 	// OmitModified saves reading the times of the matches.
@@ -78,7 +81,7 @@ func (o *FrontEndOptions) newPart(text string) spelling.Part {
 func (o *Options) testsNodes() bool {
 	c := *o
 	c.OrderBy, c.Limit, c.After, c.OmitAttributes, c.Select = "", 0, "", false, nil
-	c.FrontEnd.ValuePart, c.FrontEnd.OmitModified, c.FrontEnd.Root = "", false, ""
+	c.FrontEnd.ValuePart, c.FrontEnd.OmitModified, c.FrontEnd.Root, c.FrontEnd.Uncompared = "", false, "", false
 	c.Where, c.FrontEnd.Zone, c.FrontEnd.OmitTop, c.FrontEnd.WordScope, c.FrontEnd.LooseAccents = nil, nil, false, InNames, false
 	return !reflect.ValueOf(c).IsZero()
 }
@@ -177,7 +180,7 @@ func (q *Query) checkOptions() error {
 
 // parseConditions fills q.filter from the filter document, the typed conditions and the kind.
 func (q *Query) parseConditions(document dust.Value, now time.Time) error {
-	p := typedParser{now: now, isForSearchBox: q.options.FrontEnd.LooseAccents}
+	p := typedParser{now: now, isForSearchBox: q.options.FrontEnd.LooseAccents, seeksUncompared: q.options.FrontEnd.Uncompared}
 	add := func(f filter, err error) error {
 		q.filter.add(f)
 		return cmp.Or(err, f.checkNames())
@@ -193,6 +196,9 @@ func (q *Query) parseConditions(document dust.Value, now time.Time) error {
 		if err != nil {
 			return tree.Within("condition "+tree.Quote(typed), err)
 		}
+	}
+	if p.seeksUncompared {
+		q.filter.add(p.onlyUncompared())
 	}
 	q.doubts, q.suspicions = p.doubts, p.unexcusedSuspicions()
 	if q.options.Kind != kindSymlink {

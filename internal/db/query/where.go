@@ -49,6 +49,9 @@ type typedParser struct {
 	isForSearchBox bool
 	// hasWordsAsBound is true if a value is compared with several unquoted words that are neither a time nor a number.
 	hasWordsAsBound bool
+	// seeksUncompared is [FrontEndOptions.Uncompared]. uncompared then has a filter for each range.
+	seeksUncompared bool
+	uncompared      []filter
 }
 
 func (p *typedParser) countValues(more int) error {
@@ -124,7 +127,7 @@ func (p *typedParser) join(parts []typedComparison) (filter, error) {
 		if i == 0 || part.followsOr {
 			branches = append(branches, filter{})
 		}
-		branches[len(branches)-1].add(f)
+		branches[len(branches)-1].add(p.orUncompared(part, f))
 	}
 	return anyOf(branches), nil
 }

@@ -1,6 +1,7 @@
 package query
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"unicode"
@@ -114,6 +115,7 @@ func (p *typedParser) noteSuspicions(c typedComparison, asRead test, isAlternati
 		p.suspectTime(c, asRead)
 	default:
 		p.suspectTime(c, asRead)
+		p.suspectNumber(c, asRead)
 	}
 }
 
@@ -341,12 +343,21 @@ func (p *typedParser) suspectTime(c typedComparison, asRead test) {
 	err := unclearError(c, "dates", parse.ErrTime)
 	first := strings.ToLower(firstWord(c.value))
 	switch {
+	case !c.isEquality() && p.isForSearchBox: // one stray text among dates must not make a person's due<heute compare letters
+		p.suspect(err, dates)
 	case !c.isEquality(): // due<heute
 		p.suspect(err, dates, otherTexts)
 	case resemblesTimeWord(first): // due=todya
 		p.suspect(err, alibi(passing(c.name, asRead)), dates)
 	case isTimeWord(first): // due=this month
 		p.suspect(err, alibi(passing(c.name, asRead)), dates, otherTexts)
+	}
+}
+
+// suspectNumber suspects a bound in the search box that begins like a number and is none, as in amount>1k.
+func (p *typedParser) suspectNumber(c typedComparison, asRead test) {
+	if p.isForSearchBox && leadingDigits(c.value) > 0 && asRead.numbers == nil && asRead.times == nil && !beginsAsStoredTime(c.value) {
+		p.suspect(unclearError(c, "numbers", errors.New("is not a number")), evidence(passing(c.name, test{scalars: valuekey.Set{valuekey.Numbers()}})))
 	}
 }
 

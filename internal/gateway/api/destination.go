@@ -7,8 +7,11 @@ import (
 	"io"
 	"path"
 	"strconv"
+	"strings"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/gateway/grant"
 )
 
@@ -22,6 +25,8 @@ type destination struct {
 	// directory is the entity of the deepest directory on the way that the client has seen, or zero to go by the path alone.
 	directory int64
 	beneath   string // the path from there
+	// claims say that the directory is still where it was found.
+	claims []tree.Claim
 }
 
 // findDestination returns the destination of a path in the database. seen is the value of seenHeader, which may be empty.
@@ -46,8 +51,13 @@ func (h *Handler) findDestination(ctx context.Context, chosen, seen string) (des
 		if entity == noEntity {
 			continue
 		}
+		latest, err := h.db.Snapshot()
+		if err != nil {
+			return d, err
+		}
 		now, err := h.presentPath(ctx, entity)
 		if now != "" {
+			d.claims = []tree.Claim{{Path: now, Since: latest.Revision()}}
 			d.directory, d.beneath = entity, chosen[len(above):]
 			d.path = now + d.beneath
 		}
@@ -56,17 +66,42 @@ func (h *Handler) findDestination(ctx context.Context, chosen, seen string) (des
 	return d, nil
 }
 
+// writeInto is [Handler.ifUnchanged] for a write into a directory that was chosen at the revision seen, unless that is zero. It
+// sets into to the directory's present path.
+func (h *Handler) writeInto(ctx context.Context, claims []tree.Claim, into *string, seen int64, write func(context.Context) error) error {
+	if seen != 0 {
+		g := grant.From(ctx)
+		child, err := h.findDestination(ctx, g.Path(trimSlashes(*into)+"/child"), revisionHeader(seen))
+		if err != nil {
+			return err
+		}
+		*into, _ = g.Relative(strings.TrimSuffix(child.path, "child"))
+		claims = append(claims, child.claims...)
+	}
+	return h.ifUnchanged(ctx, claims, write)
+}
+
+// isCreatedBy reports whether a put's record is that of a new file. Only the history can tell, since another writer may have
+// taken the name while the content was arriving.
+func (h *Handler) isCreatedBy(ctx context.Context, record stardust.Record) bool {
+	if record.Revision != commit.TrackerOf(ctx).Last() { // the file was like that already
+		return false
+	}
+	before, err := h.db.KeptBefore(record.Revision)
+	return err != nil || before.Revision() < record.Entity // entities and revisions come from one sequence
+}
+
 // putAt stores a file where its directory is once all content has arrived. If the directory moves in the very moment of the
 // commit, the result is a conflict, and the client may try again.
 func (h *Handler) putAt(ctx context.Context, d destination, from io.Reader, options *stardust.PutOptions) (stardust.Record, error) {
-	tree := h.currentTree(ctx)
+	now := h.currentTree(ctx)
 	if d.directory == 0 {
-		return tree.Put(d.path, from, options)
+		return now.Put(d.path, from, options)
 	}
-	if err := tree.CheckPut(d.path, options); err != nil {
+	if err := now.CheckPut(d.path, options); err != nil {
 		return stardust.Record{}, err
 	}
-	upload, err := tree.Waiting().Upload()
+	upload, err := now.Waiting().Upload()
 	if err != nil {
 		return stardust.Record{}, err
 	}
@@ -74,15 +109,15 @@ func (h *Handler) putAt(ctx context.Context, d destination, from io.Reader, opti
 	if _, err := upload.ReadFrom(from); err != nil {
 		return stardust.Record{}, err
 	}
-	record, errRecord := tree.Get(d.directory)
+	record, errRecord := now.Get(d.directory)
 	directory, err := h.presentPath(ctx, d.directory)
 	if directory == "" && err == nil { // it was deleted meanwhile
-		return tree.PutUpload(d.path, upload, options)
+		return now.PutUpload(d.path, upload, options)
 	}
 	if err := cmp.Or(err, errRecord); err != nil {
 		return stardust.Record{}, err
 	}
-	b := tree.NewBatch(nil)
+	b := now.NewBatch(nil)
 	defer func() { _ = b.Close() }()          // this Close cannot fail
 	_ = b.Require(directory, record.Revision) // the commit returns the errors of both edits
 	_ = b.PutUpload(directory+d.beneath, upload, options)

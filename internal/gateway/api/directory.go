@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"net/url"
 	"path"
 	"slices"
 	"strings"
@@ -14,12 +15,15 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history"
 	"github.com/stardustdb/stardust/internal/base/treepath"
+	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/gateway/grant"
 	"github.com/stardustdb/stardust/internal/nodes"
 )
 
 // MoveRequest says what to move, and where to.
 type MoveRequest struct {
+	Seen
+
 	From             string `json:"from" doc:"The path of a file or directory."`
 	To               string `json:"to" doc:"Its path from then on, in a directory that exists."`
 	Replace          bool   `json:"replace,omitempty" doc:"Replace a node of the same kind; a directory only when it is empty."`
@@ -41,13 +45,17 @@ func (h *Handler) addDirectoryRoutes() {
 	h.addRawRoute(huma.Operation{
 		OperationID: "directory-make", Method: http.MethodPut, Path: "/v1/directories/{path}", Tags: []string{"files"},
 		Summary:     "Make a directory and those that are missing on the way.",
-		Description: "One commit. An existing directory is returned unchanged.",
-		Parameters:  []*huma.Param{pathParam()}, Responses: h.responses(h.schema(Record{}), "200", "201"),
+		Description: "One commit. An existing directory is returned unchanged. Stardust-Seen is as in file-write, and the answer's Stardust-Path then says where the directory is.",
+		Parameters:  []*huma.Param{pathParam(), headerParam(seenHeader)}, Responses: h.responses(h.schema(Record{}), "200", "201"),
 	}, h.makeDirectory)
 	huma.Register(h.api, h.describeWrite("move", "/v1/move", MoveRequest{}, "Move or rename a file or directory by path.",
 		"One commit; the node keeps its entity and history."),
 		func(ctx context.Context, in *struct{ Body MoveRequest }) (*recordOutput, error) {
-			record, err := h.move(ctx, &in.Body)
+			var record stardust.Record
+			err := h.ifUnchanged(ctx, in.Body.claims(ctx, tree.NodeOnly, in.Body.From), func(ctx context.Context) (err error) {
+				record, err = h.move(ctx, &in.Body)
+				return err
+			})
 			return recordResponse(record, err)
 		})
 	huma.Register(h.api, h.describeWrite("copy", "/v1/copy", CopyRequest{}, "Copy a file or directory by path, also from the past.",
@@ -91,8 +99,15 @@ func (h *Handler) makeDirectory(w http.ResponseWriter, r *http.Request) {
 	err := checkMayWrite(ctx)
 	var record stardust.Record
 	var made bool
+	var to destination
 	if err == nil {
-		record, made, err = h.makeDirectories(ctx, grant.From(ctx).Path(r.PathValue("path")))
+		to, err = h.findDestination(ctx, pathOf(r), r.Header.Get(seenHeader))
+	}
+	if err == nil {
+		err = h.ifUnchanged(ctx, to.claims, func(ctx context.Context) (err error) {
+			record, made, err = h.makeDirectories(ctx, to.path)
+			return err
+		})
 	}
 	if err != nil {
 		writeProblem(w, r, err)
@@ -101,6 +116,10 @@ func (h *Handler) makeDirectory(w http.ResponseWriter, r *http.Request) {
 	status := http.StatusOK
 	if made {
 		status = http.StatusCreated
+	}
+	if r.Header.Get(seenHeader) != "" {
+		relative, _ := grant.From(ctx).Relative(to.path)
+		w.Header().Set("Stardust-Path", url.PathEscape(relative))
 	}
 	writeValue(w, r, status, record)
 }
@@ -124,24 +143,24 @@ func (h *Handler) move(ctx context.Context, in *MoveRequest) (record stardust.Re
 	if strings.Trim(in.From, "/") == "" {
 		return record, badRequest("from: the root cannot be moved")
 	}
-	tree := h.currentTree(ctx)
+	now := h.currentTree(ctx)
 	from := grant.From(ctx).Path(in.From)
-	_, err = nodes.Resolve(tree, from) // a missing source is reported as not found, and not as a conflict
-	if err := cmp.Or(err, checkDestination(ctx, tree, in.To)); err != nil {
+	_, err = nodes.Resolve(now, from) // a missing source is reported as not found, and not as a conflict
+	if err := cmp.Or(err, checkDestination(ctx, now, in.To)); err != nil {
 		return record, err
 	}
 	to := strings.TrimRight(grant.From(ctx).Path(in.To), "/")
-	return tree.Rename(from, to, &stardust.RenameOptions{New: !in.Replace, ExpectedRevision: in.ExpectedRevision})
+	return now.Rename(from, to, &stardust.RenameOptions{New: !in.Replace, ExpectedRevision: in.ExpectedRevision})
 }
 
 // checkDestination refuses a destination whose parent is not a directory, with a message that names the request's
 // member.
-func checkDestination(ctx context.Context, tree stardust.Tree, path string) error {
+func checkDestination(ctx context.Context, now stardust.Tree, path string) error {
 	if strings.Trim(path, "/") == "" {
 		return badRequest("to: the root cannot be the destination")
 	}
 	names := splitPath(grant.From(ctx).Path(path))
-	parent, err := nodes.Resolve(tree, strings.Join(names[:len(names)-1], "/"))
+	parent, err := nodes.Resolve(now, strings.Join(names[:len(names)-1], "/"))
 	if err == nil && parent.Kind != stardust.KindDirectory {
 		err = badRequest("to: the parent is a file")
 	}
@@ -190,18 +209,21 @@ func (h *Handler) copyInto(ctx context.Context, in *CopyIntoRequest) error {
 }
 
 func (h *Handler) restore(ctx context.Context, in *RestoreRequest) error {
-	paths := make([]string, len(in.Paths))
+	inDatabase := func(path string) string { return strings.Join(splitPath(grant.From(ctx).Path(path)), "/") }
+	all, targets := make([]history.Pair, len(in.Paths)), make([]string, len(in.Paths))
 	for i, one := range in.Paths {
-		paths[i] = strings.Join(splitPath(grant.From(ctx).Path(one)), "/")
+		targets[i] = cmp.Or(in.To[one], one)
+		all[i] = history.Pair{From: inDatabase(one), To: inDatabase(targets[i])}
 	}
-	slices.SortFunc(paths, treepath.Compare)
+	slices.SortFunc(all, func(a, b history.Pair) int { return treepath.Compare(a.To, b.To) })
 	var pairs []history.Pair
-	for _, one := range paths {
-		if n := len(pairs); n == 0 || pairs[n-1].To != "" && !strings.HasPrefix(one+"/", pairs[n-1].To+"/") { // a path within the previous one is restored with it
-			pairs = append(pairs, history.Pair{From: one, To: one})
+	for _, one := range all {
+		if n := len(pairs); n == 0 || pairs[n-1].To != "" && !strings.HasPrefix(one.To+"/", pairs[n-1].To+"/") { // a path within the previous one is restored with it
+			pairs = append(pairs, one)
 		}
 	}
-	return h.copyAll(ctx, in.At, pairs, &history.CopyOptions{Merge: true, Parents: true, Exact: in.Exact, Revision: in.At})
+	options := &history.CopyOptions{Merge: true, Parents: true, Exact: in.Exact, KeepAdded: in.KeepAdded, Revision: in.At}
+	return h.ifUnchanged(ctx, in.claims(ctx, tree.Contents, targets...), func(ctx context.Context) error { return h.copyAll(ctx, in.At, pairs, options) })
 }
 
 func (h *Handler) copyAll(ctx context.Context, at int64, pairs []history.Pair, options *history.CopyOptions) error {
@@ -218,30 +240,42 @@ func isNotFound(err error) bool { return errors.Is(err, stardust.StatusNotFound)
 
 // RemoveRequest says what to remove.
 type RemoveRequest struct {
+	Seen
+
 	Paths     []string `json:"paths" minItems:"1" maxItems:"4096" doc:"The paths of files and directories."`
 	Recursive bool     `json:"recursive,omitempty" doc:"Also remove the contents of directories."`
 }
 
 // MoveIntoRequest says what to move into which directory.
 type MoveIntoRequest struct {
+	Seen
+
 	Paths     []string `json:"paths" minItems:"1" maxItems:"4096" doc:"The paths of files and directories, which keep their names."`
 	Into      string   `json:"into" doc:"The path of a directory; empty for the root."`
 	FreeNames bool     `json:"freeNames,omitempty" doc:"Add a number to a name that is taken, as in a (2).txt, instead of refusing."`
+	IntoSeen  int64    `json:"intoSeen,omitempty" minimum:"0" doc:"The revision in which the directory was chosen. If it has been moved since, the request follows it."`
 }
 
 // CopyIntoRequest says what to copy into which directory.
 type CopyIntoRequest struct {
+	Seen
+
 	Paths     []string `json:"paths" minItems:"1" maxItems:"4096" doc:"The paths of files and directories, whose copies have the same names."`
 	At        int64    `json:"at,omitempty" minimum:"0" doc:"Copy them as they were at this revision; 0 means now."`
 	Into      string   `json:"into" doc:"The path of a directory; empty for the root."`
 	FreeNames bool     `json:"freeNames,omitempty" doc:"Add a number to a name that is taken, as in a (2).txt, instead of refusing. A copy beside its original is named as in a copy.txt."`
+	IntoSeen  int64    `json:"intoSeen,omitempty" minimum:"0" doc:"The revision in which the directory was chosen. If it has been moved since, the request follows it."`
 }
 
 // RestoreRequest says what to bring back.
 type RestoreRequest struct {
-	Paths []string `json:"paths" minItems:"1" maxItems:"4096" doc:"The paths of files and directories; an empty one is the root."`
-	At    int64    `json:"at" minimum:"1" doc:"The revision whose state they get."`
-	Exact bool     `json:"exact,omitempty" doc:"Also remove the nodes and attributes that were added since."`
+	Seen
+
+	Paths     []string          `json:"paths" minItems:"1" maxItems:"4096" doc:"The paths of files and directories; an empty one is the root."`
+	At        int64             `json:"at" minimum:"1" doc:"The revision whose state they get."`
+	Exact     bool              `json:"exact,omitempty" doc:"Also remove the nodes and attributes that were added since."`
+	KeepAdded bool              `json:"keepAdded,omitempty" doc:"With exact, leave the nodes that were added since, and remove only attributes."`
+	To        map[string]string `json:"to,omitempty" doc:"For some of the paths, another path that is to get that state, such as the present path of a file that was moved."`
 }
 
 // revisionOutput is the answer of a write that is one commit.
@@ -276,19 +310,32 @@ func (h *Handler) addBulkRoutes() {
 	huma.Register(h.api, h.withNoContent(h.describeWrite("remove", "/v1/remove", RemoveRequest{}, "Remove several files and directories.",
 		"One commit removes all of them or none, unless a recursive removal is too large for that. Earlier versions stay readable.")),
 		func(ctx context.Context, in *struct{ Body RemoveRequest }) (*removalOutput, error) {
-			out, err := h.removeSeveral(ctx, &in.Body)
+			var out *removalOutput
+			err := h.ifUnchanged(ctx, in.Body.claims(ctx, tree.Contents, in.Body.Paths...), func(ctx context.Context) (err error) {
+				out, err = h.removeSeveral(ctx, &in.Body)
+				return err
+			})
 			return out, problemOrNil(err)
 		})
 	huma.Register(h.api, h.withNoContent(h.describeWrite("move-into", "/v1/move-into", MoveIntoRequest{}, "Move several files and directories into a directory.",
 		"One commit: all of them move or none. A name that is taken there is a conflict.")),
 		func(ctx context.Context, in *struct{ Body MoveIntoRequest }) (*revisionOutput, error) {
-			out, err := h.moveInto(ctx, &in.Body)
+			var out *revisionOutput
+			claims := in.Body.claims(ctx, tree.Names, in.Body.Paths...)
+			err := h.writeInto(ctx, claims, &in.Body.Into, in.Body.IntoSeen, func(ctx context.Context) (err error) {
+				out, err = h.moveInto(ctx, &in.Body)
+				return err
+			})
 			return out, problemOrNil(err)
 		})
 	huma.Register(h.api, h.withNoContent(h.describeWrite("copy-into", "/v1/copy-into", CopyIntoRequest{}, "Copy several files and directories into a directory.",
 		"No bytes are stored again. A name that is taken there is a conflict, and then no copy remains.")),
 		func(ctx context.Context, in *struct{ Body CopyIntoRequest }) (*struct{}, error) {
-			return nil, problemOrNil(h.copyInto(ctx, &in.Body))
+			var claims []tree.Claim
+			if in.Body.At == 0 { // the past does not change
+				claims = in.Body.claims(ctx, tree.Names, in.Body.Paths...)
+			}
+			return nil, problemOrNil(h.writeInto(ctx, claims, &in.Body.Into, in.Body.IntoSeen, func(ctx context.Context) error { return h.copyInto(ctx, &in.Body) }))
 		})
 	huma.Register(h.api, h.withNoContent(h.describeWrite("restore", "/v1/restore", RestoreRequest{}, "Give paths the state that they had at a revision.",
 		"Missing directories above them are made. Files that exist get a new version, and what was added since stays, unless exact is set.")),

@@ -4,7 +4,6 @@ import (
 	"context"
 	"log/slog"
 	"net/http"
-	"reflect"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -68,6 +67,7 @@ type Handler struct {
 	documents      map[string]documentRoute
 	documentBudget *documentBudget
 
+	answers   keptAnswers
 	outlines  outlineCache
 	sortCache sortCache
 	growth    growthCache
@@ -97,9 +97,7 @@ func New(db *stardust.DB, options *Options) *Handler {
 		"password": {Type: "http", Scheme: "basic"},
 	}
 	config.Security = []map[string][]string{{"token": {}}, {"password": {}}, {}} // a server may need neither a token nor a password
-	// No answer has this schema, but generated clients have a type for it. huma drops one that nothing refers to.
-	config.Extensions = map[string]any{"x-unused": config.Components.Schemas.Schema(reflect.TypeFor[huma.ErrorModel](), true, "")}
-	config.OnAddOperation = append(config.OnAddOperation, describeCommitHeader)
+	config.OnAddOperation = append(config.OnAddOperation, describeCommitHeader, describeKeyHeader)
 	h.api = humago.New(h.mux, config)
 	h.addCallRoutes()
 	h.addPayloadRoutes()
@@ -123,6 +121,7 @@ func New(db *stardust.DB, options *Options) *Handler {
 	h.addCountRoutes()
 	h.addTallyRoutes()
 	h.addLocateRoutes()
+	h.addMeanwhileRoutes()
 	h.addValueRoutes()
 	h.addSearchBoxRoutes()
 	h.addPatchRoutes()
@@ -158,7 +157,12 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	h.mux.ServeHTTP(withCommitHeader(w, r))
+	serve := func(w http.ResponseWriter, r *http.Request) { h.mux.ServeHTTP(withCommitHeader(w, r)) }
+	if r.Header.Get(keyHeader) != "" && takesKey(r.Method, r.URL.Path) {
+		h.answers.serveOnce(w, r, serve)
+		return
+	}
+	serve(w, r)
 }
 
 // Sweep removes expired uploads. Every request does so too; call it now and then to free
@@ -191,6 +195,9 @@ func (r *router) HandleFunc(pattern string, serve func(http.ResponseWriter, *htt
 // Info says what the database holds and what the client may do.
 type Info struct {
 	Name         string `json:"name,omitempty" doc:"The caller's name, if known."`
+	Database     string `json:"database,omitempty" doc:"The database's name for people. A link is not told."`
+	Databases    string `json:"databases,omitempty" doc:"The path of the list of the server's databases, if it has such a list."`
+	Login        bool   `json:"login,omitempty" doc:"The server asks for an account or a token."`
 	Write        bool   `json:"write" doc:"Changes are allowed."`
 	Bounded      bool   `json:"bounded" doc:"Paths begin at a directory of the tree, or show one revision of it; calls by entity and digest are refused."`
 	At           int64  `json:"at,omitempty" doc:"The only revision that is shown."`
@@ -227,6 +234,12 @@ func (h *Handler) addInfoRoutes() {
 func (h *Handler) info(ctx context.Context) (Info, error) {
 	g := grant.From(ctx)
 	out := Info{Name: g.Name, Write: g.Write, Bounded: g.Bounded(), At: g.At}
+	if site := h.options.Site; site != nil && !isShareLinkRequest(ctx) {
+		out.Database, out.Login = site.Title, site.NeedsLogin
+		if site.Prefix != site.Base {
+			out.Databases = site.Base + "/"
+		}
+	}
 	if out.Bounded {
 		now, err := h.db.Snapshot()
 		if err == nil {

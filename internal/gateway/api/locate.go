@@ -1,7 +1,6 @@
 package api
 
-// A person chooses files by what a page shows, and somebody else may move those files before the person acts. So a client
-// names the revision that it has seen, and the server finds the same nodes in the present.
+// This file finds in the present the nodes that a client has seen in an earlier revision.
 
 import (
 	"context"

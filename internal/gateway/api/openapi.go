@@ -200,6 +200,10 @@ type Site struct {
 	Working func([]accounts.Link) []accounts.Link
 	// Database is the database's name, where the server has several.
 	Database string
+	// Title is the database's name for people, also where the server has only one. It may be empty.
+	Title string
+	// NeedsLogin is true if the server asks for an account or a token.
+	NeedsLogin bool
 	// DatabaseID returns the [accounts.Link.DatabaseID] of the database's links. Nil means that they have none.
 	DatabaseID func() (string, error)
 	// Base is what the server's paths begin with, and Prefix what precedes the handler's.

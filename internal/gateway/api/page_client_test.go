@@ -131,6 +131,10 @@ type PatchRequest struct {
 	Types map[string]string `json:"types,omitempty"`
 	// Zone is the time zone of those texts, such as Europe/Berlin. Empty means the server's.
 	Zone string `json:"zone,omitempty"`
+	// AnySpelling makes Remove ignore case and accents.
+	AnySpelling bool `json:"anySpelling,omitempty"`
+	// Seen is the revision since which the nodes must be unchanged, or zero.
+	Seen int64 `json:"seen,omitempty"`
 }
 
 // Transactions returns at most limit (zero: 100) transactions from a revision
@@ -298,6 +302,8 @@ type Conditions struct {
 	Unmet []struct{ Attribute, Sign, Value string }
 	// Exclusions has a condition for each thing that Where asks to leave out.
 	Exclusions []string
+	// HasRange is true if a typed condition compares by order.
+	HasRange bool
 	// Revision is the revision in which the readings were tried.
 	Revision int64
 }

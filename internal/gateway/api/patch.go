@@ -16,6 +16,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/dust"
+	"github.com/stardustdb/stardust/internal/base/spelling"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/gateway/grant"
 	"github.com/stardustdb/stardust/internal/nodes"
@@ -23,13 +24,16 @@ import (
 
 // patchRequest says how to change the attributes of several nodes.
 type patchRequest struct {
-	Paths    []string                   `json:"paths" minItems:"1" maxItems:"40000" doc:"The paths of files and directories."`
-	Patch    map[string]json.RawMessage `json:"patch,omitempty" doc:"A merge patch (RFC 7396) for each node."`
-	Add      map[string][]string        `json:"add,omitempty" doc:"By attribute, the texts to append to its array, unless it has them. A single value becomes the first element."`
-	Remove   map[string][]string        `json:"remove,omitempty" doc:"By attribute, the texts to take out of its array. An attribute that loses its last element is removed."`
-	Expected map[string]json.RawMessage `json:"expected,omitempty" doc:"The values that these attributes must still have; null for a missing one."`
-	Types    map[string]string          `json:"types,omitempty" doc:"By attribute, what its text in patch is read as, or the texts in its array: number, boolean, date, time or localTime. They are spelled as in a typed condition, such as 1250,50 or 31.12.2019."`
-	Zone     string                     `json:"zone,omitempty" doc:"The time zone of those texts, such as Europe/Berlin; the default is the server's."`
+	Seen
+
+	Paths       []string                   `json:"paths" minItems:"1" maxItems:"40000" doc:"The paths of files and directories."`
+	Patch       map[string]json.RawMessage `json:"patch,omitempty" doc:"A merge patch (RFC 7396) for each node."`
+	Add         map[string][]string        `json:"add,omitempty" doc:"By attribute, the texts to append to its array, unless it has them. A single value becomes the first element."`
+	Remove      map[string][]string        `json:"remove,omitempty" doc:"By attribute, the texts to take out of its array. An attribute that loses its last element is removed."`
+	AnySpelling bool                       `json:"anySpelling,omitempty" doc:"Remove also takes out the texts that differ in case or accents, and the numbers and booleans that are written so."`
+	Expected    map[string]json.RawMessage `json:"expected,omitempty" doc:"The values that these attributes must still have; null for a missing one."`
+	Types       map[string]string          `json:"types,omitempty" doc:"By attribute, what its text in patch is read as, or the texts in its array: number, boolean, date, time or localTime. They are spelled as in a typed condition, such as 1250,50 or 31.12.2019."`
+	Zone        string                     `json:"zone,omitempty" doc:"The time zone of those texts, such as Europe/Berlin; the default is the server's."`
 }
 
 const (
@@ -44,7 +48,8 @@ func (h *Handler) addPatchRoutes() {
 		"One commit changes all of them or none. Other writers' changes of other attributes and elements stay. "+
 			"The number of paths times the size of the other members may be 64 MiB.")),
 		func(ctx context.Context, in *struct{ Body patchRequest }) (*struct{}, error) {
-			return nil, problemOrNil(h.patchSeveral(ctx, &in.Body))
+			claims := in.Body.claims(ctx, tree.NodeOnly, in.Body.Paths...)
+			return nil, problemOrNil(h.ifUnchanged(ctx, claims, func(ctx context.Context) error { return h.patchSeveral(ctx, &in.Body) }))
 		})
 }
 
@@ -116,7 +121,7 @@ func (in *patchRequest) patchFor(g *grant.Grant, b *stardust.Batch, path string)
 	members := make(map[string]json.RawMessage)
 	maps.Copy(members, in.Patch)
 	for _, name := range in.arrayNames() {
-		edited, isChanged := editElements(valueFromJSON(present[name]), in.Add[name], in.Remove[name])
+		edited, isChanged := editElements(valueFromJSON(present[name]), in.Add[name], in.isRemovedFrom(name))
 		if isChanged {
 			members[name] = dust.AppendJSON(nil, edited)
 		}
@@ -147,24 +152,39 @@ func isSameValue(a, b json.RawMessage) bool {
 	return reflect.DeepEqual(decode(a), decode(b))
 }
 
-// editElements removes texts from an attribute's array, and appends others. It returns null if no element remains.
-func editElements(value dust.Value, add, remove []string) (_ dust.Value, isChanged bool) {
+// isRemovedFrom returns the test for the elements that the request takes out of an attribute.
+func (in *patchRequest) isRemovedFrom(name string) func(dust.Value) bool {
+	plain := func(text string) string { return text }
+	if in.AnySpelling {
+		plain = spelling.WithoutAccents
+	}
+	removed := make(map[string]bool)
+	for _, text := range in.Remove[name] {
+		removed[plain(text)] = true
+	}
+	return func(element dust.Value) bool {
+		text, isText := element.Text()
+		if !isText {
+			text = string(dust.AppendJSON(nil, element))
+		}
+		return (isText || in.AnySpelling) && removed[plain(text)]
+	}
+}
+
+// editElements removes elements from an attribute's array, and appends texts. It returns null if no element remains.
+func editElements(value dust.Value, add []string, isRemoved func(dust.Value) bool) (_ dust.Value, isChanged bool) {
 	before := value.Items()
 	if value.Kind() != dust.Array && value.Kind() != dust.Null {
 		before = []dust.Value{value}
 	}
-	isRemoved, isPresent := make(map[string]bool), make(map[string]bool)
-	for _, text := range remove {
-		isRemoved[text] = true
-	}
+	isPresent := make(map[string]bool)
 	var after []dust.Value
 	for _, item := range before {
-		text, isText := item.Text()
-		if isText && isRemoved[text] {
+		if isRemoved(item) {
 			continue
 		}
 		after = append(after, item)
-		if isText {
+		if text, isText := item.Text(); isText {
 			isPresent[text] = true
 		}
 	}

@@ -30,6 +30,8 @@ type Problem struct {
 	Detail  string          `json:"detail" doc:"As in RFC 9457: the message."`
 	Report  *ConflictReport `json:"report,omitempty" doc:"The conflicts of an undo that asked for a report."`
 
+	Meanwhile *Meanwhile `json:"meanwhile,omitempty" doc:"What has changed, with the code changed_meanwhile."`
+
 	http  int
 	cause error // the error from which Message is built, once the client's rights are known
 }

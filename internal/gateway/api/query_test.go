@@ -33,6 +33,7 @@ func driveQueries(t *testing.T, c *pageClient) {
 		t.Errorf("the tally: %+v, %v", tally, err)
 	}
 	kit.Must(t, c.post(ctx, "/v1/locate", map[string]any{"paths": paths, "seen": 1}, new([]string)))
+	kit.Must(t, c.post(ctx, "/v1/meanwhile", map[string]any{"paths": paths, "seen": 1, "beneath": true}, new(api.Meanwhile)))
 	kit.Must(t, c.post(ctx, "/v1/values", map[string]any{"texts": []string{"9,5", "1.250"}}, new([]any)))
 	words, err := c.ConditionsAsWords(ctx, "bills", "PAID two", 0)
 	kit.Must(t, err)

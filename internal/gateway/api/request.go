@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"fmt"
 	"io"
@@ -20,9 +22,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/base/dust"
 	"github.com/stardustdb/stardust/internal/base/parse"
-	"github.com/stardustdb/stardust/internal/documents"
 	"github.com/stardustdb/stardust/internal/gateway/grant"
 )
 
@@ -65,14 +65,9 @@ const maxSmallDocument = 16 << 10
 // each at most once. Their case does not matter, since Go's untagged structs send "Path" for
 // "path". encoding/json alone takes the last of two, and null for nothing.
 func (h *Handler) checkJSONMembers(text []byte, schema *huma.Schema) error {
-	document, err := stardust.Parse(text, stardust.JSON)
-	if err != nil {
-		return err
-	}
-	defer document.Close()
-	object, err := documents.Root(document)
-	if err != nil {
-		return err
+	var members map[string]jsontext.Value
+	if err := jsonv2.Unmarshal(text, &members); err != nil {
+		return badRequest(fmt.Sprintf("the document is not a JSON object: %.200s", err))
 	}
 	schema = h.Document().Components.Schemas.SchemaFromRef(schema.Ref)
 	known := slices.Sorted(maps.Keys(schema.Properties))
@@ -80,9 +75,8 @@ func (h *Handler) checkJSONMembers(text []byte, schema *huma.Schema) error {
 		message := fmt.Sprintf(format+"; the members are %s", name, strings.Join(known, ", "))
 		return newProblem(stardust.StatusInvalidArgument, "", message, http.StatusUnprocessableEntity)
 	}
-	given := make(map[string]dust.Value)
-	for _, m := range object.Members() {
-		name := m.Name
+	given := make(map[string]jsontext.Value)
+	for name, value := range members {
 		i := slices.IndexFunc(known, func(member string) bool { return strings.EqualFold(member, name) })
 		if i < 0 {
 			return refuse("%.80q: unknown member", name)
@@ -90,10 +84,10 @@ func (h *Handler) checkJSONMembers(text []byte, schema *huma.Schema) error {
 		if _, repeated := given[known[i]]; repeated {
 			return refuse("%q: is given more than once", known[i])
 		}
-		given[known[i]] = m.Value
+		given[known[i]] = value
 	}
 	for _, name := range schema.Required {
-		if value, ok := given[name]; !ok || value.Kind() == dust.Null {
+		if value, ok := given[name]; !ok || value.Kind() == 'n' {
 			return refuse("%q: is missing", name)
 		}
 	}

@@ -36,6 +36,7 @@ type conditions struct {
 	Missing    []string     `json:"missing,omitempty" nullable:"false" doc:"Those of the attributes that no file beneath the path has; only with asWords."`
 	Unmet      []comparison `json:"unmet,omitempty" nullable:"false" doc:"The comparisons of the other attributes that no file beneath the path meets; only with asWords."`
 	Exclusions []string     `json:"exclusions,omitempty" nullable:"false" doc:"A condition for each thing that where asks to leave out, such as labels=keep for labels!=keep."`
+	HasRange   bool         `json:"hasRange,omitempty" doc:"A typed condition compares by <, <=, > or >=, so a search with uncompared may find something."`
 	Revision   int64        `json:"revision" doc:"The revision of the database in which the readings were tried."`
 }
 
@@ -95,6 +96,7 @@ func readConditions(r *http.Request, q *queryRequest) (*conditions, error) {
 	return &conditions{
 		Where: append([]string{}, reading.Where...), Name: reading.NamePart, Words: reading.Words, Kind: options.Kind,
 		Attributes: append([]string{}, names...), Missing: reading.Missing, Unmet: unmet, Exclusions: reading.Exclusions(), Revision: q.revision,
+		HasRange: reading.HasRange(),
 	}, nil
 }
 
@@ -194,21 +196,23 @@ func (b searchBox) complete(ctx context.Context, c *query.Completion) ([]suggest
 		if len(shown) > maxSuggestedBytes {
 			continue
 		}
-		found = append(found, suggestion{c.Head + b.typedForm(f.Value, c), c.Attribute, shown, f.Count})
+		found = append(found, suggestion{c.Head + b.typedForm(f.Value), c.Attribute, shown, f.Count})
 	}
 	return found, err
 }
 
-// plainWords matches a text that means itself without quotes.
-var plainWords = regexp.MustCompile(`^\pL[\pL\pM]*( \pL[\pL\pM]*)*$`)
+// A text means itself without quotes if it matches plainWords, and not syntaxWord. The page's chips follow the same rule.
+var (
+	plainWords = regexp.MustCompile(`^[\pL\pN][\pL\pM\pN_&/.+#@-]*( [\pL\pN][\pL\pM\pN_&/.+#@-]*)*$`)
+	syntaxWord = regexp.MustCompile(`(?i)(^| )(and|or|not)( |$)|^(true|false|null|none|\PL*|\d+e\d+)$`)
+)
 
 // typedForm returns what to type for a value that finishes a comparison.
-func (b searchBox) typedForm(value any, c *query.Completion) string {
+func (b searchBox) typedForm(value any) string {
 	isLoose := b.options.FrontEnd.LooseAccents
 	text, isText := value.(string)
-	excludes := strings.HasSuffix(strings.TrimSpace(c.Head), "!=")
-	if isLoose && isText && excludes && plainWords.MatchString(text) && text != "null" {
-		return text // with quotes, the search would find the files that have another spelling
+	if isLoose && isText && plainWords.MatchString(text) && !syntaxWord.MatchString(text) {
+		return text // quotes would leave out its other spellings
 	}
 	var literal strings.Builder
 	encoder := json.NewEncoder(&literal)

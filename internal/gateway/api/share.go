@@ -12,6 +12,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/system"
+	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/gateway/accounts"
 	"github.com/stardustdb/stardust/internal/gateway/grant"
 	"github.com/stardustdb/stardust/internal/nodes"
@@ -33,6 +34,8 @@ const codeTooManyLinks = "too_many_links"
 
 // ShareRequest says what a link is to show.
 type ShareRequest struct {
+	Seen
+
 	Path    string `json:"path" doc:"The path of a file or directory; empty for the root."`
 	At      int64  `json:"at,omitempty" minimum:"0" doc:"Show it as it was at this revision; 0 follows its changes."`
 	Seconds int64  `json:"seconds,omitempty" minimum:"0" doc:"How long the link works: a week by default, and a year at most."`
@@ -123,6 +126,9 @@ func (h *Handler) createShare(w http.ResponseWriter, r *http.Request, schema *hu
 	g := grant.From(ctx)
 	path := g.Path(trimSlashes(in.Path))
 	record, err := nodes.Resolve(stardust.Tree(view), path)
+	if in.At == 0 { // after the lookup, so that the link's entity is the one that was seen
+		err = cmp.Or(h.requireUnchanged(ctx, in.claims(ctx, tree.NodeOnly, in.Path)), err)
+	}
 	if err != nil {
 		return nil, err
 	}

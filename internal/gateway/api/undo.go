@@ -13,6 +13,7 @@ import (
 
 	"github.com/stardustdb/stardust/history"
 	"github.com/stardustdb/stardust/internal/db/core"
+	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/gateway/grant"
 )
 
@@ -112,6 +113,8 @@ type Deletion struct {
 
 // RestoreDeletedRequest says what to bring back.
 type RestoreDeletedRequest struct {
+	Seen
+
 	Paths []string `json:"paths" minItems:"1" maxItems:"4096" doc:"The paths of deleted files and directories, as deleted-list has them."`
 }
 
@@ -119,6 +122,7 @@ type RestoreDeletedRequest struct {
 type Deletions struct {
 	Deleted  []Deletion `json:"deleted" nullable:"false"`
 	Complete bool       `json:"complete" doc:"There are no earlier ones."`
+	Revision int64      `json:"revision" required:"false" doc:"The latest revision when the list was begun."`
 }
 
 func (h *Handler) addDeletedFileRoutes() {
@@ -159,8 +163,10 @@ func (h *Handler) restoreDeleted(ctx context.Context, in *RestoreDeletedRequest)
 	for i, path := range in.Paths {
 		paths[i] = grant.From(ctx).Path(path)
 	}
-	_, err = history.RestoreDeleted(ctx, h.db, paths, scope)
-	return err
+	return h.ifUnchanged(ctx, in.claims(ctx, tree.NodeOnly, in.Paths...), func(ctx context.Context) error {
+		_, err := history.RestoreDeleted(ctx, h.db, paths, scope)
+		return err
+	})
 }
 
 func (h *Handler) listDeletedFiles(r *http.Request) (*Deletions, error) {
@@ -173,6 +179,11 @@ func (h *Handler) listDeletedFiles(r *http.Request) (*Deletions, error) {
 	if err != nil {
 		return nil, err
 	}
+	latest, err := h.db.Snapshot()
+	if err != nil {
+		return nil, err
+	}
+	out.Revision = latest.Revision()
 	var last Deletion // the previous deletion, since those of one commit are adjacent
 	for d, err := range history.Deletions(ctx, h.db, pathOf(r), scope) {
 		if err != nil {

@@ -18,7 +18,13 @@ import (
 
 // databaseID returns the ID that new links of the site get, and the one that the database had while it was empty.
 func (s *Site) databaseID() (id, former string, err error) {
+	if known := s.identities.Load(); known != nil {
+		return known[0], known[1], nil
+	}
 	lineage, file, err := (*core.DB)(s.db).Identities()
+	if lineage != "" { // which never changes, and each request needs
+		s.identities.Store(&[2]string{lineage, file})
+	}
 	return cmp.Or(lineage, file), file, err
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/gateway/dbstore"
 	"github.com/stardustdb/stardust/gateway/s3"
+	"github.com/stardustdb/stardust/internal/gateway/accounts"
 	"github.com/stardustdb/stardust/internal/gateway/server"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/objectstore"
@@ -101,4 +102,34 @@ func TestADownloadFromABucketJoinsAndKeepsItsReads(t *testing.T) {
 	if n := requests("?format=tar"); n != 0 {
 		t.Errorf("a second reading took %d requests", n)
 	}
+}
+
+func TestALinkAndASeenRevisionHoldOnADatabaseInABucket(t *testing.T) {
+	store := memory.New(nil)
+	people, err := accounts.Open(filepath.Join(t.TempDir(), "accounts"), true)
+	kit.Must(t, err)
+	kit.Must(t, people.SetUser(accounts.User{Name: "ann", Write: true}, password))
+	machine := func() *world {
+		db, err := bucketdb.Open(t.Context(), store, filepath.Join(t.TempDir(), "db"), &bucketdb.LiveOptions{
+			Every: time.Hour, Database: &stardust.Options{Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}},
+		})
+		kit.Must(t, err)
+		t.Cleanup(func() { _ = db.Close() })
+		return &world{t: t, db: db.DB, base: kit.Serve(t, server.NewSite(db.DB, &server.Options{Accounts: people}))}
+	}
+	here := machine()
+	seen := here.put("inbox/a", "first").Revision
+	link := here.shareAs(`{"path":"inbox"}`, "user", "ann").Path
+	there := machine()
+	there.put("inbox/b", "second")
+	if _, text := there.want(200, "GET", link+"v1/files/a", ""); text != "first" {
+		t.Errorf("the link shows %q on another machine", text)
+	}
+	remove := func(status int, seen int64) {
+		here.want(status, "POST", "/v1/remove", fmt.Sprintf(`{"paths":["inbox"],"recursive":true,"seen":%d}`, seen), "user", "ann", "Content-Type", "application/json")
+	}
+	remove(409, seen)
+	here.want(200, "GET", link+"v1/files/b", "")
+	remove(204, there.put("other", "third").Revision)
+	here.want(404, "GET", link+"v1/files/a", "")
 }

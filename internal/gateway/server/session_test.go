@@ -5,10 +5,13 @@ import (
 	"net/http"
 	"net/http/cookiejar"
 	"net/http/httptest"
+	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/gateway/server"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 )
 
 func TestALogoutEndsEveryLoginOfABrowser(t *testing.T) {
@@ -60,4 +63,21 @@ func TestARequestForOneAccountDoesNotRunAsAnother(t *testing.T) {
 	access := resp.Header.Get("Stardust-Access")
 	w.want(200, "GET", "/v1/info", "", "user", "guest", "Stardust-Access", access)
 	w.want(401, "PUT", "/v1/files/readme.txt", "x", "user", "ann", "Stardust-Access", access)
+}
+
+func TestARequestForOneDatabaseDoesNotRunOnAnother(t *testing.T) {
+	db, err := stardust.Open(filepath.Join(t.TempDir(), "db"), &stardust.Options{Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}})
+	kit.Must(t, err)
+	defer db.Close()
+	w := &world{t: t, db: db, base: kit.Serve(t, server.NewSite(db, nil))}
+	resp, _ := w.want(200, "GET", "/v1/info", "")
+	access := resp.Header.Get("Stardust-Access")
+	w.want(201, "PUT", "/v1/files/first", "x", "Stardust-Access", access)
+	resp, _ = w.want(201, "PUT", "/v1/files/second", "x", "Stardust-Access", access)
+	if resp.Header.Get("Stardust-Access") != access {
+		t.Error("the first commit has made it another database")
+	}
+	run(t, true, server.Options{}, server.ServerOptions{}).want(401, "PUT", "/v1/files/third", "x", "Stardust-Access", access)
+	w.base = kit.Serve(t, server.NewSite(db, &server.Options{ReadOnly: true}))
+	w.want(401, "GET", "/v1/info", "", "Stardust-Access", access) // so the page loads anew, without its buttons for writing
 }

@@ -141,7 +141,7 @@ func TestEveryRouteIsDocumentedAndTakesOnlyItsMembers(t *testing.T) {
 		"session": `"user":"ann","password":"` + password + `"`, "shares": `"path":"public"`,
 		"move": `"from":"a","to":"b"`, "copy": `"from":"a","to":"b"`, "remove": `"paths":["a"]`, "move-into": `"paths":["a"],"into":""`,
 		"copy-into": `"paths":["a"],"into":""`, "restore": `"paths":["a"],"at":1`, "restore-deleted": `"paths":["a"]`, "undo": `"revision":99`,
-		"patch": `"paths":["a"]`, "tally": `"paths":["a"]`, "locate": `"paths":["a"],"seen":1`, "values": `"texts":["a"]`,
+		"patch": `"paths":["a"]`, "tally": `"paths":["a"]`, "locate": `"paths":["a"],"seen":1`, "meanwhile": `"paths":["a"],"seen":1`, "values": `"texts":["a"]`,
 		"objects/get": entity, "objects/path": entity, "objects/files": digest, "objects/manifest": digest,
 		"objects/lookup": `"name":"file","parent":0`, "objects/children": `"parent":0`, "objects/create": `"nodes":[{"name":"new"}]`,
 		"objects/update": entity + `,"expectedRevision":0,` + digest, "objects/remove": entity + `,"expectedRevision":1`,
