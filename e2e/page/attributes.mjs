@@ -41,10 +41,11 @@ await withPage(async ({ address, page, row, button, said, put, send, shoot }) =>
   check('year is removed', !saved.includes('year'));
 
   await button('Edit attributes').click();
+  await page.getByLabel('Value of owner').waitFor();
   await send('PATCH', 'v1/attributes/library/a.txt', '{"owner": "bob"}', { 'Content-Type': 'application/json' });
   await page.getByLabel('Value of owner').fill('mallory');
   await button('Save', '#dialog').press('Enter');
-  await page.locator('#dialog').getByRole('alert').getByText(/./).waitFor();
+  await page.locator('#dialog').getByRole('alert').getByText('Meanwhile, “a.txt” was changed.').waitFor();
   check("somebody else's edit is not overwritten", (await stored('library/a.txt')).includes('bob'));
   await button('Cancel', '#dialog').click();
   await section.getByText('bob').waitFor();
@@ -54,14 +55,16 @@ await withPage(async ({ address, page, row, button, said, put, send, shoot }) =>
   await send('PATCH', 'v1/attributes/library/a.txt', '{"scanned": true}', { 'Content-Type': 'application/json' });
   await section.getByText('scanned').waitFor();
   await button('Save', '#dialog').press('Enter');
+  await page.locator('#dialog').getByText('scanned: none → true').waitFor();
+  await button('Save', '#dialog').press('Enter');
   await page.locator('.versions').getByText('id: 9007199254740993 → 1').waitFor();
-  check('a change of another attribute neither stops a save, nor is lost', (await stored('library/a.txt')).includes('"scanned":true'));
+  check('a change of another attribute is shown, and not lost', (await stored('library/a.txt')).includes('"scanned":true'));
 
   await button('Edit attributes').click();
   await page.getByLabel('Value of owner').fill('carol');
   await send('PATCH', 'v1/attributes/library/a.txt', '{"owner": "dan"}', { 'Content-Type': 'application/json' });
   await button('Save', '#dialog').press('Enter');
-  await page.getByText('Somebody changed “owner” to dan meanwhile.').waitFor();
+  await page.locator('#dialog').getByText('owner: bob → dan').waitFor();
   await button('Save', '#dialog').press('Enter');
   await section.getByText('carol').waitFor();
 });

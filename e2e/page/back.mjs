@@ -62,6 +62,7 @@ try {
   await page.getByRole('checkbox', { name: 'Select pictures' }).check();
   await shoot('past-selected-light');
   await page.getByRole('toolbar').getByRole('button', { name: 'Restore' }).click();
+  await page.locator('dialog').getByRole('button', { name: 'Restore', exact: true }).click();
   await page.getByText('Restored pictures').waitFor();
   check('a directory is restored from the past', (await fetch(`${address}v1/files/pictures/star.png`)).ok);
   await button('Back to now').click();

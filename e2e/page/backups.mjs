@@ -32,7 +32,7 @@ await withPage(async ({ address, page, row, button, said, text, shoot }) => {
   await shoot('runs-phone');
   await button('Restore all').click();
   await button('Restore exactly').waitFor();
-  await page.locator('#dialog').getByText(/The state of .*\d{4}.*Since then: 1 added, 2 changed\./).waitFor();
+  await page.locator('#dialog').getByText(/The state of .*\d{4}.*This overwrites “a.txt”, “b.txt”\..*added since \(1 file\)/).waitFor();
   await shoot('runs-restore');
   await button('Restore exactly').click();
   await said('Restored backup');

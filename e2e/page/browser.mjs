@@ -1,8 +1,27 @@
-// What the scripts here share: a real Chromium, and words for promises.
+// What the scripts here share: a real browser, and words for promises.
 import { mkdirSync } from 'node:fs';
-import { chromium } from 'playwright-core';
+import { chromium, firefox } from 'playwright-core';
 
-export const launch = executablePath => chromium.launch({ executablePath, args: ['--disable-gpu', '--disable-quic', '--no-first-run', '--disable-background-networking', '--disable-component-update', '--disable-sync'] });
+const switches = ['--disable-gpu', '--disable-quic', '--no-first-run', '--disable-background-networking', '--disable-component-update', '--disable-sync'];
+
+// The page drops input that comes faster than a person can react, and a script is that fast. So each event of a script seems to
+// come window.pause milliseconds late. A test of that gate sets another pause.
+function pauseBeforeEvents() {
+  window.pause = 1000;
+  Object.defineProperty(Event.prototype, 'timeStamp', { get: () => performance.now() + window.pause });
+}
+
+export async function launch(executablePath) {
+  const isFirefox = /firefox[^/]*$/.test(executablePath);
+  const browser = await (isFirefox ? firefox.launch({ executablePath, channel: 'moz-firefox' }) : chromium.launch({ executablePath, args: switches }));
+  const newContext = browser.newContext.bind(browser);
+  browser.newContext = async options => {
+    const context = await newContext(options);
+    await context.addInitScript(pauseBeforeEvents);
+    return context;
+  };
+  return browser;
+}
 
 export const check = (promise, holds) => { if (!holds) throw new Error(`not so: ${promise}`); console.log(`ok ${promise}`); };
 
@@ -62,4 +81,36 @@ export async function withPage(steps, contextOptions = {}) {
   } finally {
     await browser.close();
   }
+}
+
+/**
+ * Returns a function that double-clicks a control, and fails unless one click gets through the page's gate. The page's clock stands
+ * still, so the later clicks come 100, 300 and 500 ms after the first, and still after all that the first has caused.
+ */
+export async function doubleClicker(page) {
+  await page.addInitScript(() => {
+    performance.now = () => 0;
+    document.addEventListener('click', event => {
+      if (event.detail > 0 && event.target.closest('button, a, .row')) window.clicks++;
+      if (!window.isHolding) return;
+      event.preventDefault();
+      event.stopPropagation();
+    }, true);
+  });
+  const count = async ([x, y], caused, pauses = [100, 300, 500]) => {
+    await page.evaluate(() => { window.clicks = 0; });
+    await page.mouse.click(x, y);
+    await caused();
+    for (const pause of pauses) {
+      await page.evaluate(pause => { window.pause = pause; }, pause);
+      await page.mouse.click(x, y);
+    }
+    return page.evaluate(() => { window.pause = 1000; return window.clicks; });
+  };
+  const doubleClick = async (control, caused) => {
+    await control.click({ trial: true });
+    const { x, y, width, height } = await control.boundingBox();
+    if (await count([x + width / 2, y + height / 2], caused) !== 1) throw new Error(`a double click on ${control} acts twice`);
+  };
+  return Object.assign(doubleClick, { count });
 }

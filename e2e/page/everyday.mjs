@@ -14,10 +14,12 @@ await withPage(async ({ address, page, row, button, said, put, post, send, text,
   await row('plan.txt').getByText('in docs').waitFor();
   await shoot('deleted');
   await button('Restore lost.txt').click();
+  await button('Restore', '#dialog').click();
   await row('lost.txt').waitFor({ state: 'detached' });
   check('a deleted file is restored to where its folder is now', await text('after/lost.txt') === 'lost');
   await page.getByRole('checkbox', { name: 'Select all' }).check();
   await button('Restore', '#chosen').click();
+  await button('Restore', '#dialog').click();
   await page.getByText('Nothing that was deleted here').waitFor();
   check('so are several at once', await text('notes.md') === '# Notes\n' && await text('docs/plan.txt') !== 404);
   const album = ['album/a.jpg', 'album/may/b.jpg'];
@@ -28,10 +30,12 @@ await withPage(async ({ address, page, row, button, said, put, post, send, text,
   const albumIsBack = async () => String(await Promise.all(album.map(text))) === String(album);
   await deleteAlbum();
   await button('Restore album').click();
+  await button('Restore', '#dialog').click();
   await eventually('a folder that was deleted file by file comes back whole', albumIsBack);
   await deleteAlbum();
   await visit('album');
   await page.getByText('This folder was deleted.').getByRole('button', { name: 'Restore' }).click();
+  await button('Restore', '#dialog').click();
   await eventually('also from its own address', albumIsBack);
 
   // The folder picker.
@@ -89,7 +93,7 @@ await withPage(async ({ address, page, row, button, said, put, post, send, text,
   check('its HTML stays text', (await markdown.textContent()).includes('<script>') && await markdown.locator('script, b, [onerror]').count() === 0);
   const links = await markdown.locator('a').evaluateAll(all => all.map(link => link.getAttribute('href')));
   check(`it links to files and sites alone: ${links}`, links.join() === '#/docs/plan.txt,https://example.invalid/,https://example.invalid/a.png');
-  check('it shows pictures of the database alone', await markdown.locator('img').getAttribute('src') === 'v1/files/pictures/star.png?inline=true');
+  check('it shows pictures of the database alone', (await markdown.locator('img[src]').getAttribute('src')).startsWith('v1/files/pictures/star.png?inline=true'));
   await button('Large view').click();
   await shoot('markdown');
   await page.locator('#wide').getByRole('link', { name: 'plan' }).click();

@@ -19,7 +19,7 @@ await withPage(async ({ address, page, row, button, said, send, shoot }) => {
   await shoot('suggestions');
   await page.keyboard.press('Enter');
   await found(100);
-  check('a suggestion finishes the text', await box.inputValue() === 'labels=tax and owner="bob"');
+  check('a suggestion finishes the text', await box.inputValue() === 'labels=tax and owner=bob');
   await search('amount>1,000');
   await page.locator('#empty').getByText(/1,000/).waitFor();
   await shoot('unclear');

@@ -58,6 +58,9 @@ await withPage(async ({ address, context, page, row, button, said, put, send, sh
   await page.getByText('Paused until you log in').waitFor({ state: 'attached' });
   await logIn('bob');
   await row('pictures').waitFor();
+  await page.locator('#dialog').getByText('1 file was not uploaded.').waitFor();
+  check('another account is told no names', !(await page.locator('#dialog').textContent()).includes('of-ann'));
+  await button('Close', '#dialog').click();
   check("one account's uploads are not the next one's", questions === 0 && await page.locator('#uploads').isHidden() && !await exists('of-ann'));
 
   // Links.

@@ -67,7 +67,8 @@ try {
   await accessible('in the comparison');
   await page.keyboard.press('Escape');
   await page.getByRole('button', { name: 'Restore' }).click();
-  await page.getByText('Restored as it was').waitFor();
+  await page.locator('dialog').getByRole('button', { name: 'Restore' }).click();
+  await page.getByText('Restored guide.md').waitFor();
   check('an old version is restored', (await (await fetch(`${address}v1/files/docs/guide.md`)).text()).includes('first'));
   await page.keyboard.press('Escape');
 

@@ -59,7 +59,9 @@ try {
   await visitor.getByText('Hello.').waitFor();
   await button('Links').click();
   await page.getByRole('listitem').filter({ hasText: 'by ann' }).getByRole('button', { name: 'Revoke' }).click();
-  await page.locator('#dialog').getByText('Revoked').waitFor();
+  await page.getByRole('heading', { name: 'Revoke the link to /readme.txt?' }).waitFor();
+  check('a link is not revoked before the answer', await works(link));
+  await button('Revoke').click();
   await visitor.getByText('This link has expired or was revoked').waitFor();
   await visitor.reload();
   check('a revoked link says so, on a page', await visitor.locator('main p').textContent() === 'This link is wrong, has expired or was revoked, or what it showed is gone.');

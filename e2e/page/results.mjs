@@ -118,6 +118,8 @@ await withPage(async ({ address, page, row, button, said, put, post, send, shoot
     await page.locator('dialog[open]').waitFor();
     await post('patch', { paths: [spared], patch: { spared: true } });
     await answer();
+    await page.locator('#dialog').getByText('The search no longer finds 1 item').waitFor();
+    await button({ Delete: 'Delete', Move: 'Move here', Label: 'Add' }[action], '#dialog').click();
     await said(outcome);
     check(`${action} leaves what the search has ceased to find`, isSame(await touched(), changed));
     await undo();
@@ -161,6 +163,7 @@ await withPage(async ({ address, page, row, button, said, put, post, send, shoot
   check('a search hides Restore all', await button('Restore all').isHidden());
   await page.getByLabel('Select all').check();
   await button('Restore', '#chosen').click();
+  await button('Restore', '#dialog').click();
   await said('Restored');
   const unlabeled = photos.filter(({ attributes }) => !isKept(attributes)).map(({ path }) => path);
   check('Restore brings the results back', isSame([...(await files()).keys()], [...unlabeled, 'photos/Rome.txt']));

@@ -15,7 +15,7 @@ await withPage(async ({ address, page, row, button, said, put, post, send, text,
   await dialog.getByText(/It is \/v\/final now.*approved: true → none/).waitFor();
   await shootAll('restore');
   await button('Restore', '#dialog').click();
-  await said('Restored as it was');
+  await said('Restored final');
   check('a version comes back exactly, into the renamed file', !(await attributesOf('v/final')).approved && await text('v/offer') === 404);
 
   // An entry of the history.
@@ -42,7 +42,8 @@ await withPage(async ({ address, page, row, button, said, put, post, send, text,
   await post('move', { from: 'd/a', to: 'd/f' });
   await post('move', { from: 'd/e', to: 'd/a' });
   await button('Delete', '#dialog').click();
-  await said('“a” was moved or renamed meanwhile, so nothing was changed.');
+  await dialog.getByText('Meanwhile, “a” was renamed to “f”.').waitFor();
+  await button('Cancel').click();
   check('a file that took the name is not deleted', await text('d/a') === 'e');
   await row('e').waitFor({ state: 'detached' });
   for (const key of ['Escape', 'Home', 'F2']) await list.press(key);
@@ -63,7 +64,7 @@ await withPage(async ({ address, page, row, button, said, put, post, send, text,
     await button('Move here').click();
   };
   await page.route('**/v1/move-into', async route => { // as a browser does if the answer is lost
-    await post('move-into', { paths: ['d/z'], into: 'd/filed' });
+    await route.fetch();
     await route.continue();
   }, { times: 1 });
   await moveToNew('z');
@@ -71,7 +72,8 @@ await withPage(async ({ address, page, row, button, said, put, post, send, text,
   check('a new folder needs no Enter, and a move may arrive twice', await text('d/filed/z') === 'e');
   await put('d/filed/c', 'other');
   await moveToNew('c');
-  await said('Something named “c” is there already. Nothing was moved.');
+  await dialog.getByText('Something named “c” is there already.').waitFor();
+  await button('Cancel').click();
 
   // The folder of an upload.
   let release;

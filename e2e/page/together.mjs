@@ -68,7 +68,7 @@ try {
   await rename(ann, 'plan-a.txt');
   await row(bob, 'plan-a.txt').waitFor();
   await rename(bob, 'plan-b.txt');
-  await eventually('the second is told', async () => (await bob.locator('#dialog').textContent()).includes('“plan.txt” was moved or renamed'));
+  await eventually('the second is told', async () => (await bob.locator('#dialog').textContent()).includes('“plan.txt” was renamed to “plan-a.txt”'));
   await confirm(bob, 'Cancel');
   check('the first name holds, with the content', await text('docs/plan-a.txt') === "Bob's plan." && await text('docs/plan-b.txt') === 404);
   await bob.locator('#panel').getByText('It is /docs/plan-a.txt now').waitFor();
@@ -93,6 +93,7 @@ try {
   await bob.getByText('This folder was deleted').waitFor();
   await shoot('deleted-light');
   await bob.getByRole('button', { name: 'Restore' }).click();
+  await confirm(bob, 'Restore');
   await row(bob, 'guide.md').waitFor();
   check('who looks at a directory that is deleted is told, and can bring it back', (await text('papers/guide.md')).includes('second'));
   check(`no error: ${troubles.join('; ')}`, troubles.length === 0);

@@ -61,12 +61,14 @@ await withPage(async ({ address, page, row, button, said, put, post, send, text,
   await visit(`?at=${revision}`);
   await button('Details of old').click();
   await button('Restore', '#panel').click();
+  await button('Restore', '#dialog').click();
   await said('Restored old');
   check('a folder that still exists is restored', await text('old/b.txt') === 'b');
   await send('DELETE', 'v1/files/old?recursive=true');
   await visit('old/b.txt');
   await page.getByText('This file was deleted.').waitFor();
   await button('Restore', '#empty').click();
+  await button('Restore', '#dialog').click();
   await page.locator('.preview pre', { hasText: 'b' }).waitFor();
   check('a file is restored with its folder, from its address', true);
 

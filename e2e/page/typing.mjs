@@ -31,10 +31,10 @@ await withPage(async ({ address, page, row, button, said, put, send, shoot }) =>
   await search('owner=ada or owner=bob');
   await understood('Files where owner=ada or owner=bob');
   await row(contract).getByRole('button', { name: 'tax' }).click();
-  await understood('Files where (owner=ada or owner=bob) and labels="tax"');
+  await understood('Files where (owner=ada or owner=bob) and labels=tax');
   await row('Invoice 24 Allianz.txt').getByRole('button', { name: 'keep' }).click();
   await found(1);
-  check('a second label narrows the search', await box.inputValue() === '(owner=ada or owner=bob) labels="tax" labels="keep"');
+  check('a second label narrows the search', await box.inputValue() === '(owner=ada or owner=bob) labels=tax labels=keep');
 
   await search('owner=bob and total>500 and due<today and labels=tax');
   await row(contract).getByRole('link').click();

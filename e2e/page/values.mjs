@@ -16,8 +16,7 @@ await withPage(async ({ address, page, button, put, post, send, shootAll }) => {
     await button('Add another').click();
   };
   const save = async () => {
-    await button('Save', '#dialog').press('Enter');
-    await dialog.waitFor({ state: 'hidden' });
+    await Promise.all([page.waitForResponse(/v1\/patch/), button('Save', '#dialog').press('Enter')]);
   };
 
   await putWith('bills/other.txt', { due: 'soon', amount: 'much', zip: 10115 });
@@ -46,7 +45,7 @@ await withPage(async ({ address, page, button, put, post, send, shootAll }) => {
   await page.getByLabel('Value of note').fill(`${note}paid`);
   await post('patch', { paths: ['bills/water.txt'], add: { labels: ['theirs'] }, patch: { note: `${note}disputed` } });
   await button('Save', '#dialog').press('Enter');
-  await dialog.getByText(`Somebody changed “note” to ${note}disputed meanwhile.`).waitFor();
+  await dialog.getByText(/note: .*open → .*disputed/).waitFor();
   await save();
   check('labels that two people add are merged', String((await stored()).labels) === 'tax,theirs,mine');
   await page.locator('.versions').getByText(/disputed → .*paid/).waitFor();

@@ -2,6 +2,7 @@ package web_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"embed"
 	"errors"
@@ -32,6 +33,9 @@ import (
 
 // shotsVariable names the directory that gets screenshots of the page.
 const shotsVariable = "STARDUST_SCREENSHOTS"
+
+// firefoxVariable has the path of a Firefox in which the scripts run instead of Chromium.
+const firefoxVariable = "STARDUST_FIREFOX"
 
 // The page works in a real browser: what it does is listed in e2e/page/page.mjs.
 func TestThePageWorksInABrowser(t *testing.T) {
@@ -309,16 +313,73 @@ func TestThePageKeepsNothingForAnotherLogin(t *testing.T) {
 	})
 }
 
+// A double click, a second Enter and a slipped drag do nothing: see e2e/page/gate.mjs.
+func TestInputThatComesTooFastIsDropped(t *testing.T) {
+	need.NoRace(t)
+	t.Parallel()
+	drive(t, "gate.mjs", func(*stardust.DB, string) (*server.Options, []string) { return new(server.Options), nil })
+}
+
+// Each action meets a double click, another's change and a lost answer: see e2e/page/actions.mjs.
+func TestEveryActionActsOnceOnWhatWasShown(t *testing.T) {
+	need.NoRace(t)
+	t.Parallel()
+	drive(t, "actions.mjs", func(*stardust.DB, string) (*server.Options, []string) {
+		people, err := accounts.Open(filepath.Join(t.TempDir(), "accounts"), true)
+		kit.Must(t, err)
+		for _, name := range []string{"ann", "bob"} {
+			kit.Must(t, people.SetUser(accounts.User{Name: name, Write: true}, "correct horse"))
+		}
+		return &server.Options{Accounts: people}, nil
+	})
+}
+
+// Values of another type are named, and amounts, dates and labels are read as they are written: see e2e/page/compared.mjs.
+func TestASearchSaysWhatItCouldNotCompare(t *testing.T) {
+	need.NoRace(t)
+	t.Parallel()
+	drive(t, "compared.mjs", func(*stardust.DB, string) (*server.Options, []string) { return new(server.Options), nil })
+}
+
+// Pictures, tables and the database's name are current, and lost work is named: see e2e/page/current.mjs.
+func TestWhatThePageShowsIsCurrent(t *testing.T) {
+	need.NoRace(t)
+	t.Parallel()
+	work, other, private := openDB(t), openDB(t), openDB(t)
+	fill(t, work.Tree())
+	var current atomic.Pointer[server.Server]
+	serve := func(db *stardust.DB) {
+		site := func(db *stardust.DB, name string) *server.Site {
+			return server.NewSite(db, &server.Options{Name: name, Token: "the-token-of-this-test", Uploads: filepath.Join(t.TempDir(), "uploads")})
+		}
+		current.Store(server.NewServer([]*server.Site{site(db, "work"), site(private, "private")}, nil))
+	}
+	serve(work)
+	served := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { current.Load().ServeHTTP(w, r) }))
+	defer served.Close()
+	control := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+		serve(other)
+		served.CloseClientConnections()
+	}))
+	defer control.Close()
+	_, err := work.Tree().WriteFile("control", []byte(control.URL), nil)
+	kit.Must(t, err)
+	runScript(t, "current.mjs", served.URL+"/work/")
+}
+
+func openDB(t *testing.T) *stardust.DB {
+	t.Helper()
+	db, err := stardust.Open(filepath.Join(t.TempDir(), "db"), &stardust.Options{Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}})
+	kit.Must(t, err)
+	t.Cleanup(func() { _ = db.Close() })
+	return db
+}
+
 // drive runs a script against a server.
 func drive(t *testing.T, script string, prepare func(db *stardust.DB, base string) (*server.Options, []string)) {
 	t.Helper()
-	need.Ask(t, need.Playwright)
-	node, chromium := need.Program(t, need.Node), need.Program(t, need.Chromium)
-	db, err := stardust.Open(filepath.Join(t.TempDir(), "db"), &stardust.Options{Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = db.Close() }()
+	need.Ask(t, need.Playwright, need.Node, need.Chromium) // before a large database is made
+	db := openDB(t)
 	fill(t, db.Tree())
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -332,17 +393,27 @@ func drive(t *testing.T, script string, prepare func(db *stardust.DB, base strin
 	go func() {
 		served <- server.NewServer([]*server.Site{server.NewSite(db, options)}, nil).Serve(ctx, listener)
 	}()
-	arguments = append([]string{script, base, chromium}, append(arguments, os.Getenv(shotsVariable))...)
+	defer func() {
+		cancel()
+		if stopped := <-served; stopped != nil {
+			t.Errorf("the end of the server: %v", stopped)
+		}
+	}()
+	runScript(t, script, base, arguments...)
+}
+
+// runScript runs a script of e2e/page with the address of a database.
+func runScript(t *testing.T, script, base string, arguments ...string) {
+	t.Helper()
+	need.Ask(t, need.Playwright)
+	node, browser := need.Program(t, need.Node), cmp.Or(os.Getenv(firefoxVariable), need.Program(t, need.Chromium))
+	arguments = append([]string{script, base, browser}, append(arguments, os.Getenv(shotsVariable))...)
 	cmd := exec.CommandContext(t.Context(), node, arguments...)
 	cmd.Dir = filepath.Join("..", "..", "..", "e2e", "page")
 	if _, err := os.ReadDir(cmd.Dir); err != nil { // so that go test sees when a script has changed, and runs it again
 		t.Fatal(err)
 	}
 	out, err := cmd.CombinedOutput()
-	cancel()
-	if stopped := <-served; stopped != nil {
-		t.Errorf("the end of the server: %v", stopped)
-	}
 	if err != nil {
 		t.Errorf("%v\n%s", err, out)
 	} else {

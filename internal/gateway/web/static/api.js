@@ -9,9 +9,9 @@ export { Problem, address };
 // Time limits, in milliseconds. An upload's is for a pause, and not for all of it.
 export const probeTime = 10_000;
 const usualTime = 60_000, bulkTime = 600_000, stallTime = 30_000;
-const bulkRoute = /\/v1\/(remove|move|copy|restore|undo|tally|patch)[\w-]*$/;
+const bulkRoute = /\/v1\/(remove|move|copy|restore|undo|tally|patch|meanwhile)[\w-]*$/;
 
-/** Names the account and the rights that this page is for. The server refuses a request that would have others. */
+/** Names the database, the account and the rights that this page is for. The server refuses a request that would have others. */
 export const access = { 'Stardust-Access': '' };
 
 const announce = (name, detail) => document.dispatchEvent(new CustomEvent(name, { detail }));
@@ -56,16 +56,10 @@ export async function beginning(path, at, most) {
   return new Uint8Array(await answer?.arrayBuffer() ?? 0);
 }
 
-/** @returns {Promise<Share & {path: string}>} */
-export const share = async (path, at, seconds) => (await post('v1/shares', { path, at, seconds })).json();
 /** @returns {Promise<Share[]>} */
 export const shares = async () => (await client.request('v1/shares')).json();
-export const revoke = id => client.request(`v1/shares/${encodeURIComponent(id)}`, { method: 'DELETE' });
 export const logIn = (user, password) => post('v1/session', { user, password });
 export const logOut = () => client.request('v1/session', { method: 'DELETE' });
-
-// makeFolder returns whether the folder is new.
-export const makeFolder = async path => (await client.request(address('directories', path), { method: 'PUT' })).status === 201;
 
 export const canceled = () => new Error('Canceled.');
 

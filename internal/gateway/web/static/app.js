@@ -1,8 +1,10 @@
 // The page: it connects the address, the server's commits and the buttons with the views.
 import { newFolder } from './actions.js';
 import { client } from './api.js';
+import { updateContent } from './content.js';
 import { $, attempt, coalesced, field, say } from './dom.js';
 import * as folder from './folder.js';
+import { guardInput } from './gate.js';
 import { addIcons } from './icons.js';
 import { offerKeys } from './keys.js';
 import { showLinks } from './links.js';
@@ -21,7 +23,7 @@ let started = false, shown = false, alone = false;
 
 document.addEventListener('place', ({ detail: before }) => {
   const differs = (...members) => !shown || members.some(member => before[member] !== place[member]);
-  if (differs('path', 'at', 'query', 'deleted')) folder.show();
+  if (differs('path', 'at', 'query', 'deleted')) folder.show(before.path && parentOf(before.path) === place.path && !place.query && !place.deleted ? before.path : '');
   else if (differs('open')) folder.reveal();
   if (differs('path', 'at', 'deleted')) timeline.show(differs('path'));
   if (differs('path', 'at', 'open')) {
@@ -62,6 +64,7 @@ async function catchUp() {
     timeline.reread();
   }
   panel.catchUp();
+  updateContent();
   if (user.write) await attempt(uploads.start);
 }
 
@@ -70,6 +73,7 @@ const catchUpSoon = coalesced(catchUp);
 function told(message) {
   if (typeof message === 'string') return catchUpSoon();
   panel.changed(message);
+  updateContent(message);
   if (!shown) return;
   folder.changed(message);
   timeline.refresh();
@@ -87,7 +91,7 @@ function search() {
 }
 
 function upload(input, pathOf) {
-  uploads.add([...input.files].map(file => ({ path: join(place.path, pathOf(file)), file })), folder.seen().revision);
+  uploads.add([...input.files].map(file => ({ path: join(place.path, pathOf(file)), file })), uploads.foldersIn(place.path, folder.seen()));
   input.value = '';
 }
 
@@ -99,7 +103,7 @@ $('query').oninput = () => {
 $('search').onsubmit = event => { event.preventDefault(); search(); };
 $('storage').onclick = () => attempt(storage);
 $('links').onclick = () => attempt(showLinks);
-$('folder').onclick = () => attempt(newFolder);
+$('folder').onclick = () => attempt(() => newFolder(folder.seen()));
 $('choose').onclick = () => $('file').click();
 $('choose-folder').onclick = () => $('folder-files').click();
 $('file').onchange = () => upload($('file'), file => file.name);
@@ -116,9 +120,10 @@ if (localStorage.theme) document.documentElement.dataset.theme = localStorage.th
 
 addEventListener('popstate', () => { if (started) route(); });
 
+guardInput();
 addIcons();
 offerKeys();
 offerSuggestions();
-uploads.acceptDrops(() => (editable() ? { path: place.path, revision: folder.seen().revision } : null));
-offerLogin(connect);
+uploads.acceptDrops(() => (editable() ? { path: place.path, revision: folder.seen() } : null));
+offerLogin(connect, uploads.pending);
 await connect();

@@ -1,15 +1,16 @@
 // The attributes of a file or folder: a list in its details, and a dialog that edits them.
-import { Problem, address, client } from './api.js';
-import { attempt, cancelButton, failure, faultLine, h, modal, put, say, submitButton } from './dom.js';
+import { address, client } from './api.js';
+import { perform } from './change.js';
+import { attempt, failure, faultLine, h, put, submitButton } from './dom.js';
 import { explain } from './errors.js';
 import { ValueField } from './field.js';
 import { iconButton } from './icons.js';
-import { recheck } from './seen.js';
 import { editable } from './state.js';
+import { existingSpelling } from './typed.js';
 import { differingNames, isObject, labels, localText, memberOf, parse, showValue } from './values.js';
 
 /** @typedef {import('./values.js').Members} Members */
-/** @typedef {import('./seen.js').Seen} Seen */
+/** @typedef {import('./change.js').Choice} Choice */
 
 /** Returns the merge patch (RFC 7396) that turns one object into another. @param {Members} before @param {Members} after @returns {Members} */
 function patchBetween(before, after) {
@@ -67,15 +68,15 @@ export async function lostAttributes(path, version) {
 
 /**
  * Fills a section of the details with the attributes of a path.
- * @param {HTMLElement} section @param {string} path @param {number} at the revision, or 0 for the present @param {Seen} seen
+ * @param {HTMLElement} section @param {string} path @param {number} at the revision, or 0 for the present @param {() => Choice} chosen
  */
-export async function drawAttributes(section, path, at, seen) {
+export async function drawAttributes(section, path, at, chosen) {
   try {
     const shown = Object.entries(await read(path, at));
     const editAndRedraw = async () => {
-      await edit(path, Object.fromEntries(shown), seen);
+      await edit(chosen());
       section.querySelector('button')?.focus(); // a commit may have replaced the button that opened the dialog
-      await drawAttributes(section, path, at, seen);
+      await drawAttributes(section, path, at, chosen);
     };
     const button = editable() && h('button', { class: 'link', onclick: () => attempt(editAndRedraw) }, shown.length ? 'Edit attributes' : 'Add attributes');
     const rows = shown.flatMap(([name, value]) => [h('dt', {}, name), h('dd', {}, showValue(name, value, true))]);
@@ -90,14 +91,23 @@ export async function drawAttributes(section, path, at, seen) {
 
 /** A line of the dialog. */
 class Row {
-  /** @param {string} name empty for a new attribute @param {unknown} value */
-  constructor(name, value) {
+  #takesExisting = h('input', { type: 'checkbox', checked: true });
+  #offered = h('span');
+  #offer = h('small', {}, h('label', {}, this.#takesExisting, this.#offered));
+
+  /** @param {string} name empty for a new attribute @param {unknown} value @param {string[]} known the names that other files have */
+  constructor(name, value, known) {
+    this.known = known;
     this.field = new ValueField(name ? `Value of ${name}` : 'Value', value);
     const oninput = () => {
       this.field.isLabels = this.name === labels && !isObject(value);
       this.field.showReading();
+      this.#offer.hidden = this.#existingName === this.#typedName;
+      this.#offered.textContent = `Use the existing name “${this.#existingName}”`;
     };
-    this.nameInput = h('input', { 'aria-label': 'Name', placeholder: 'Name', value: name, spellcheck: 'false', oninput });
+    this.nameInput = h('input', { 'aria-label': 'Name', placeholder: 'Name', value: name, spellcheck: 'false', autocapitalize: 'none', list: 'attribute-names', oninput });
+    this.#takesExisting.onchange = oninput;
+    this.field.element.append(this.#offer);
     oninput();
     const remove = iconButton('close', name ? `Remove ${name}` : 'Remove', () => this.element.remove(), 'quiet bare');
     remove.setAttribute('type', 'button');
@@ -105,10 +115,15 @@ class Row {
   }
 
   /** @returns {string} */
-  get name() {
+  get #typedName() {
     const { value, defaultValue } = this.nameInput;
     return value === defaultValue ? value : value.trim();
   }
+
+  /** A search tells Amount from amount, so a second spelling would hide the file. @returns {string} */
+  get #existingName() { return this.nameInput.value === this.nameInput.defaultValue ? this.#typedName : existingSpelling(this.#typedName, this.known); }
+
+  get name() { return this.#takesExisting.checked ? this.#existingName : this.#typedName; }
 }
 
 /** Returns the attributes that the lines of the dialog say. It throws if a name is missing or repeated, or a value is unclear. @param {Row[]} rows */
@@ -131,44 +146,65 @@ const pick = (all, names) => Object.fromEntries(names.map(name => [name, memberO
 const isTexts = value => Array.isArray(value) && value.every(one => typeof one === 'string');
 
 /**
- * Stores the attributes that were edited, if they still have the values that are known. Otherwise it throws, and updates known, so
- * that a second call replaces the other writer's values. Labels are added and removed one by one, so those of others stay.
- * @param {string} path @param {Members} before @param {Members} after @param {Members} known
+ * Returns the members of a request that stores what was edited. Labels are added and removed one by one, so those of others stay.
+ * @param {Members} before when the dialog was opened @param {Members} after @param {Members} present
  */
-async function store(path, before, after, known) {
+function requestFor(before, after, present) {
   const had = memberOf(before, labels) ?? [], has = memberOf(after, labels), edited = differingNames(before, after);
   const merge = edited.includes(labels) && isTexts(had) && isTexts(has) &&
     { add: { [labels]: has.filter(one => !had.includes(one)) }, remove: { [labels]: had.filter(one => !has.includes(one)) } };
-  const names = edited.filter(name => !merge || name !== labels), expected = pick(known, names);
-  try {
-    await client.patchAll({ paths: [path], patch: patchBetween(expected, pick(after, names)), expected, ...merge });
-  } catch (error) {
-    if (!(error instanceof Problem) || error.code !== 'stale_attribute') throw error;
-    const present = pick(await read(path, 0), names);
-    Object.assign(known, present);
-    const changes = differingNames(expected, present).map(name => `“${name}” to ${wholeText(present[name])}`);
-    throw new Error(`Somebody changed ${changes.join(' and ') || 'an attribute'} meanwhile. Save again to replace that.`, { cause: error });
-  }
+  const names = edited.filter(name => !merge || name !== labels);
+  return { patch: patchBetween(pick(present, names), pick(after, names)), ...merge };
 }
 
-/** Lets a person edit attributes. @param {string} path @param {Members} before @param {Seen} seen */
-async function edit(path, before, seen) {
-  const known = { ...before };
-  const rows = [...Object.entries(before).map(([name, value]) => new Row(name, value)), new Row('', null)];
-  const table = h('div', {}, ...rows.map(row => row.element)), fault = faultLine();
-  const addRow = () => {
-    const row = new Row('', null);
+const mostSampled = 500; // files whose attributes' names are offered
+
+/** Returns the names of the attributes of the latest files, the commonest first. */
+async function namesInUse() {
+  const names = [];
+  for await (const { attributes = {} } of client.find('', {}, { orderBy: '-$modified', limit: mostSampled })) names.push(...Object.keys(attributes).filter(isShown));
+  return [...new Set([labels, ...[...Map.groupBy(names, name => name).values()].sort((a, b) => b.length - a.length).map(([name]) => name)])];
+}
+
+/** Lets a person edit attributes. @param {Choice} choice */
+function edit(choice) {
+  const known = [labels], table = h('div'), fault = faultLine(), names = h('datalist', { id: 'attribute-names' });
+  /** @type {Row[]} */
+  const rows = [];
+  const sampled = namesInUse().then(all => {
+    known.splice(0, 1, ...all);
+    put(names, ...all.map(value => h('option', { value })));
+    for (const row of rows) row.nameInput.dispatchEvent(new Event('input'));
+  }, () => {}); // a name can still be typed
+  let [before, after, present] = /** @type {Members[]} */ ([{}, {}, {}]);
+  /** @param {string} name @param {unknown} value */
+  const addRow = (name, value) => {
+    const row = new Row(name, value, known);
     rows.push(row);
     table.append(row.element);
-    row.nameInput.focus();
+    return row;
   };
-  const save = async () => {
-    const after = await readRows(rows);
-    if (differingNames(before, after).length === 0) return;
-    await recheck([path], seen);
-    await store(path, before, after, known);
-    say('Saved the attributes');
-  };
-  await modal('Attributes', table, h('button', { type: 'button', class: 'link', onclick: addRow }, 'Add another'), fault,
-    h('div', { class: 'buttons' }, cancelButton(), submitButton('Save', fault, save)));
+  const another = h('button', { type: 'button', class: 'link', onclick: () => addRow('', null).nameInput.focus() }, 'Add another');
+  const save = submitButton('Save', fault, async () => {
+    await sampled;
+    after = await readRows(rows);
+  });
+  return perform({
+    name: 'attributes', choice, hasInput: true,
+    async ask({ paths: [path], seen }) {
+      present = await read(path, seen).catch(error => (rows.length > 0 ? present : Promise.reject(error))); // what was typed must come back
+      if (rows.length === 0) {
+        before = present;
+        for (const [name, value] of [...Object.entries(before), ['', null]]) addRow(String(name), value);
+      }
+      const theirs = differingNames(before, present).map(name => changeLine(name, [before, present]));
+      const changed = theirs.length > 0 && h('p', {}, 'These attributes have changed. Save replaces only those that you have edited.', ...theirs);
+      return { title: 'Attributes', body: [changed, table, names, another, fault], buttons: [save] };
+    },
+    async run({ paths, seen }, write) {
+      if (differingNames(before, after).length === 0) return '';
+      await write('POST', 'v1/patch', { paths, seen, ...requestFor(before, after, present) });
+      return 'Saved the attributes';
+    },
+  });
 }

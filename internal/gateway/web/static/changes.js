@@ -7,7 +7,6 @@ import { nameOf } from './state.js';
 /** @typedef {NonNullable<Commit['changes']>[number]} Change */
 
 const mostAsked = 100_000; // the server lists no more
-const mostCounted = 1000; // runs since a revision
 
 /** @type {Record<string, string>} Within a folder, what moved in or out counts as added or removed. */
 export const words = { created: 'added', changed: 'changed', moved: 'moved', removed: 'removed', patched: 'attributes' };
@@ -30,21 +29,6 @@ export function summary(runs) {
 export function headline(run) {
   const [first, second] = run.changes ?? [];
   return first ? `${summary([run])}: ${nameOf(first.path) || 'this folder'}${second ? ', …' : ''}` : 'no changes';
-}
-
-/** Says what has happened in a folder since a revision. @param {string} path @param {number} at */
-export async function summarySince(path, at) {
-  /** @type {Commit[]} */
-  const later = [];
-  let before = 0;
-  do {
-    const page = await client.runs(path, { before, changes: 1 });
-    later.push(...page.runs.filter(run => run.revision > at));
-    before = page.next;
-  } while (before > at && later.length < mostCounted);
-  const counts = summary(later);
-  if (!counts) return 'Nothing has changed here since then.';
-  return `Since then: ${before > at ? 'at least ' : ''}${counts}.`;
 }
 
 /**

@@ -64,7 +64,8 @@ export async function compare(name, older, newer) {
   if (texts.includes(null)) throw new Error('Only text can be compared.');
   const [a, b] = texts.map(({ text }) => text.split('\n')), runs = edits(a, b, mostChangedLines);
   const heading = version => h('th', { colspan: '2', scope: 'col' }, facts(when(version.time) || `Revision ${version.since}`, version.author));
-  const limits = facts(Math.max(older.size, newer.size) > mostText && `Only the first ${size(mostText)} are compared`, !runs && 'Too many lines differ, so all are marked');
+  const endsDiffer = new Set(texts.map(({ text }) => text.includes('\r\n'))).size > 1;
+  const limits = facts(endsDiffer && 'One version ends its lines with CR LF, so every line differs', Math.max(older.size, newer.size) > mostText && `Only the first ${size(mostText)} are compared`, !runs && 'Too many lines differ, so all are marked');
   const box = showWide(name, limits,
     h('div', { class: 'diff', tabindex: '0', role: 'region', 'aria-label': `From revision ${older.since} to ${newer.since}` },
       h('table', {}, h('colgroup', {}, ...['number', '', 'number', ''].map(name => h('col', { class: name }))), h('thead', {}, h('tr', {}, heading(older), heading(newer))),

@@ -1,6 +1,7 @@
 // Small helpers over the document. Text becomes text nodes: nothing that is stored
 // is ever read as markup.
 import { explain, isInterruption } from './errors.js';
+import { focusChanged } from './gate.js';
 
 /** @typedef {Node | string | null | undefined | false} Child */
 
@@ -47,7 +48,8 @@ let hide;
  */
 export function say(text, undo) {
   const status = $('status'), quiet = () => { leave(status); status.classList.remove('on'); status.replaceChildren(); };
-  const back = () => { leave(status); sayBusy('Undoing…'); attempt(async () => { await undo(); say('Undone'); }); };
+  const back = () => { leave(status); attempt(undo); };
+  if (!text) return quiet();
   put(status, text, undo && h('button', { onclick: back }, 'Undo'));
   status.classList.add('on');
   clearTimeout(hide);
@@ -106,17 +108,29 @@ const times = new Intl.DateTimeFormat([], { dateStyle: 'medium', timeStyle: 'sho
 /** @param {string | undefined} time */
 export const when = time => (time ? times.format(new Date(time)) : '');
 
+let answer = null;
+
 /**
  * Shows a form in the dialog, and returns the value of the button that closed it; empty for Escape.
  * @param {string} question @param {Child[]} children @returns {Promise<string>}
  */
 export function modal(question, ...children) {
   const box = dialog('dialog');
+  answer?.(box.open ? '' : box.returnValue); // another question takes its place
+  box.close();
   put(box, h('form', { method: 'dialog' }, h('h2', { id: 'question' }, question), ...children));
   box.returnValue = '';
-  box.showModal();
-  // The form for logging in closes the dialog, and opens it again afterwards.
-  return new Promise(resolve => { box.onclose = () => { if (!box.open && $('login').hidden) resolve(box.returnValue); }; });
+  box.onclose = () => { if (!box.open && $('login').hidden) answer?.(box.returnValue); };
+  const answered = new Promise(resolve => { answer = value => { answer = null; resolve(value); }; });
+  resumeDialog();
+  return answered;
+}
+
+/** Shows the question that waits for an answer, if there is one. The form for logging in hides it meanwhile. */
+export function resumeDialog() {
+  if (!answer || !$('login').hidden) return;
+  dialog('dialog').showModal();
+  focusChanged();
 }
 
 /** Says why a part of the page is missing. @param {unknown} error */
@@ -148,29 +162,11 @@ export function submitButton(label, fault, action, classes = 'primary') {
 
 export const cancelButton = () => h('button', { type: 'button', onclick: () => dialog('dialog').close('cancel') }, 'Cancel');
 
-/** Asks whether to do something. @param {string} question @param {string} text @param {string} action @param {Child} [warning] */
-export async function confirmed(question, text, action, danger = false, warning = null) {
-  const yes = h('button', { class: danger ? 'primary danger' : 'primary', value: 'yes' }, action);
-  return await modal(question, warning, h('p', {}, text), h('div', { class: 'buttons' }, cancelButton(), yes)) === 'yes';
-}
-
 /** Throws unless a file or folder can have a name. @param {string} name */
 export function checkName(name) {
   if (!name.trim()) throw new Error('Type a name.');
   if (name === '.' || name === '..') throw new Error(`“${name}” cannot be a name.`);
   if (name.includes('/')) throw new Error('A name cannot contain a slash.');
-}
-
-/**
- * Asks for a name until use accepts one.
- * @param {string} question @param {string} value @param {string} action @param {(name: string) => Promise<void>} use @param {Child} [note]
- */
-export function askName(question, value, action, use, note) {
-  const fault = faultLine(), input = h('input', { 'aria-label': question, value, spellcheck: 'false', oninput: () => put(fault) });
-  const submit = submitButton(action, fault, () => { checkName(input.value); return use(input.value); });
-  const closed = modal(question, input, note, fault, h('div', { class: 'buttons' }, cancelButton(), submit));
-  input.setSelectionRange(0, value.lastIndexOf('.') > 0 ? value.lastIndexOf('.') : value.length);
-  return closed;
 }
 
 const kinds = {

@@ -3,6 +3,7 @@ import { client, inZone, zone } from './api.js';
 import { h, when } from './dom.js';
 import { explain } from './errors.js';
 import { icon } from './icons.js';
+import { plainSpelling } from './locale.js';
 import { elementsOf, partsOf, unquoted } from './typed.js';
 import { dateKindOf, isScalar, parse, shownText, textOf, valueOf } from './values.js';
 
@@ -43,7 +44,7 @@ export class ValueField {
     this.#elements = isList(stored) ? [...stored] : [];
     const text = stored === null || isList(stored) ? '' : editableText(stored);
     this.input = h('input', {
-      'aria-label': label, placeholder: isList(stored) ? 'Add, then Enter' : 'Value', value: text, spellcheck: 'false',
+      'aria-label': label, placeholder: isList(stored) ? 'Add, then Enter' : 'Value', value: text, spellcheck: 'false', 'data-repeats': true,
       oninput: () => this.showReading(), onkeydown: (/** @type {KeyboardEvent} */ event) => this.#key(event),
     });
     this.element = h('div', { class: 'value' }, this.#chips, this.input, h('small', {}, this.#reading, this.#choice));
@@ -70,7 +71,7 @@ export class ValueField {
     if (this.isLabels || this.#isList && Array.isArray(valueOf(text))) return elementsOf(text);
     const texts = this.#isList ? partsOf(text) : [text];
     if (this.#asText.checked || texts.length === 0) return texts.map(unquoted);
-    return (await inZone(() => client.values(texts, zone))).map(({ json = '', problem }, i) => {
+    return (await inZone(() => client.values(texts.map(plainSpelling), zone))).map(({ json = '', problem }, i) => {
       if (problem) throw new Error(`${texts[i].trim()} ${problem}.`);
       return parse(json);
     });

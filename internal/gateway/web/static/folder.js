@@ -1,12 +1,16 @@
 // The main view: a folder, what was found or deleted in it, its order and its selection.
 import * as actions from './actions.js';
 import { Problem, client } from './api.js';
+import { choiceOf } from './change.js';
 import { $, attempt, coalesced, field, h, kindOf, leave, put, say } from './dom.js';
 import { save, saveFolder, saveSome } from './download.js';
 import { explain, isInterruption } from './errors.js';
+import { once } from './gate.js';
+import { label } from './labels.js';
 import { List, absentFrom } from './list.js';
 import { crumbs } from './picker.js';
 import { showReading } from './reading.js';
+import { restore } from './restore.js';
 import { excludedFolders, search } from './search.js';
 import * as sources from './sources.js';
 import { addressOf, editable, enter, go, join, nameOf, open, parentOf, place, user, within } from './state.js';
@@ -38,7 +42,7 @@ function openItem(item) {
 
 /** Renames a row, which stays the active one. @param {string} path */
 async function rename(path) {
-  wanted = await actions.rename(path, seen());
+  wanted = await actions.rename(choiceOf(path, list.revision));
   if (wanted) refresh();
 }
 
@@ -51,7 +55,7 @@ const list = new List({
     if (key === 'Backspace') return place.path && enter(parentOf(place.path));
     if (!editable()) return;
     if (key === 'Delete' && list.chosen.size) return withSelection(actions.remove);
-    return item && attempt(() => (key === 'Delete' ? actions.remove([item.path], seen()) : rename(item.path)));
+    return item && attempt(() => (key === 'Delete' ? actions.remove(choose(new Map([[item.path, list.revision]]))) : rename(item.path)));
   },
   moved: coalesced(() => { // open details follow the active row
     const item = list.item(list.active);
@@ -91,7 +95,7 @@ function emptiness() {
 /** Draws what depends on the place and the user alone. */
 function drawFrame() {
   put($('crumbs'), ...crumbs(place.path, path => ({ href: addressOf(path) })));
-  document.title = `${nameOf(place.path) || user.home} – Stardust`;
+  document.title = [nameOf(place.path) || user.home, user.database, 'Stardust'].filter(Boolean).join(' – ');
   for (const element of document.querySelectorAll('.write')) element.toggleAttribute('hidden', !editable());
   $('past').hidden = $('deleted').hidden = user.link;
   $('deleted').setAttribute('aria-pressed', String(place.deleted));
@@ -117,7 +121,7 @@ function columnButton(attribute) {
     byAttribute = { attribute, descending: byAttribute?.attribute === attribute && !byAttribute.descending };
     show();
   };
-  return h('button', { type: 'button', title: attribute, onclick }, h('span', {}, attribute));
+  return h('button', { type: 'button', title: attribute, 'data-repeats': true, onclick }, h('span', {}, attribute));
 }
 
 /** Reports whether the first rows have lists, and nothing else, in a column. Lists have no order. @param {number} column */
@@ -149,8 +153,8 @@ function drawHead() {
 
 /** @param {sources.Part} part */
 function readContent(part) {
-  const restore = user.write ? (/** @type {string} */ path) => attempt(() => actions.restoreDeleted([path])) : null;
-  if (place.deleted) return sources.deleted(place, order(), part, restore);
+  const restoreOne = user.write ? (/** @type {string} */ path) => attempt(() => restore({ paths: [path], seen: list.revision })) : null;
+  if (place.deleted) return sources.deleted(place, order(), part, restoreOne);
   return place.query ? search(place, order(), part, byAttribute) : sources.folder(place, order(), part);
 }
 
@@ -160,8 +164,9 @@ async function explainAbsence(seen) {
   if (!last || path !== place.path) return;
   const what = last.kind === 'file' ? 'file' : 'folder';
   if (last.removed) {
-    const restore = () => attempt(async () => { await actions.restoreDeleted([path]); dispatchEvent(new Event('popstate')); });
-    return note(`This ${what} was deleted.`, user.write && h('button', { onclick: restore }, 'Restore'));
+    const { lastRevision } = await client.info();
+    const onclick = () => attempt(async () => { if (await restore({ paths: [path], seen: lastRevision })) dispatchEvent(new Event('popstate')); });
+    return path === place.path && note(`This ${what} was deleted.`, user.write && h('button', { onclick }, 'Restore'));
   }
   const now = user.whole ? join(...await client.call('path', { entity: last.entity }) ?? []) : join(last.path);
   if (now === path || last.until) return;
@@ -172,7 +177,8 @@ async function explainAbsence(seen) {
 /** Shows the place. keep says that it is shown already, and may have changed. */
 async function load(keep = false) {
   loading.abort();
-  const { signal } = loading = new AbortController(), part = { offset: keep ? list.offset : 0, find: keep ? wanted : place.open, signal };
+  const revealed = keep ? wanted : place.open || wanted, cursor = keep ? list.item(list.active)?.path ?? '' : '';
+  const { signal } = loading = new AbortController(), part = { offset: keep ? list.offset : 0, find: revealed || cursor, signal };
   const slow = setTimeout(() => { if (!keep && !signal.aborted) { clear(); note('Loading…'); } }, 200);
   if (!keep) {
     list.clear();
@@ -183,13 +189,13 @@ async function load(keep = false) {
   try {
     const loaded = await readContent(part);
     if (signal.aborted) return;
-    if (wanted === part.find) wanted = '';
+    if (wanted === revealed || !keep) wanted = '';
     [content, shownRevision] = [loaded, loaded.revision ?? 0];
     if (byAttribute && !loaded.columns?.includes(byAttribute.attribute)) byAttribute = null;
     drawHead();
-    showReading(loaded.reading ?? null, !user.link);
-    list.show(loaded.source, part.offset, loaded.items, keep);
-    if (loaded.position !== undefined) list.go(loaded.position);
+    showReading(loaded.reading ?? null, !user.link, loaded.uncompared);
+    list.show(loaded, part.offset, keep, part.find === list.item(list.active)?.path ? loaded.position : undefined);
+    if (revealed && loaded.position !== undefined) list.go(loaded.position);
     $('totals').textContent = loaded.totals;
     note(!list.count && emptiness());
   } catch (error) {
@@ -207,15 +213,18 @@ async function load(keep = false) {
 
 function clear() {
   [content, shownRevision] = [null, 0];
-  list.show({ count: 0, page: async () => [], paths: async () => [] }, 0, [], false);
+  list.show({ source: { count: 0, page: async () => [], paths: async () => [] }, items: [] }, 0, false);
   $('totals').textContent = '';
   showReading(null, false);
 }
 
 let settled = Promise.resolve();
 
-/** Shows another place. */
-export const show = () => { settled = load(); };
+/** Shows another place. @param {string} [left] a folder in it that the user comes from, whose row is brought into view */
+export function show(left = '') {
+  wanted = left;
+  settled = load();
+}
 
 /** Has the place read again soon. */
 const refresh = coalesced(async () => {
@@ -252,30 +261,31 @@ export function changed(commit) {
   refresh();
 }
 
-/** Returns what the list shows, for an action on it. @returns {actions.Seen} */
-export function seen() {
-  const searched = { ...place }, revision = place.at ? 0 : shownRevision;
-  if (!searched.query || searched.at || searched.deleted) return { revision };
+/** Returns the revision in which the folder is shown; 0 while it is being read. */
+export const seen = () => shownRevision;
+
+/** Returns some rows as the choice for an action. @param {Map<string, number>} rows @returns {import('./change.js').Choice} */
+function choose(rows) {
+  const searched = { ...place };
+  if (!searched.query || searched.at || searched.deleted) return { paths: rows };
   /** @param {string[]} paths */
   const stillFound = async paths => {
     // The list lags behind the commits, so the server is asked anew.
     const { source, items } = await search(searched, order(), { offset: 0, find: '', signal: new AbortController().signal }, byAttribute);
     const absent = await absentFrom(source, paths, items);
-    if (absent.size === paths.length) throw new Error('Nothing was changed, since the search no longer finds what you selected.');
     return paths.filter(path => !absent.has(path));
   };
-  return { revision, stillFound, excludedFolders: () => excludedFolders(searched) };
+  return { paths: rows, stillFound, excludedFolders: () => excludedFolders(searched) };
 }
 
 /**
- * Does something with the selection, which ends if that returns true.
- * @param {(paths: string[], seen: actions.Seen) => Promise<boolean | void>} action
+ * Does something with the selection, which ends if that was done.
+ * @param {(choice: import('./change.js').Choice) => Promise<unknown>} action
  */
 function withSelection(action) {
   return attempt(async () => {
-    const shown = seen();
     const paths = await list.selection();
-    if (paths.length && await action(paths, shown)) list.clear();
+    if (paths.size > 0 && await action(choose(paths))) list.clear();
   });
 }
 
@@ -294,13 +304,13 @@ async function saveShown() {
   return paths.length > 0 ? saveSelection(paths) : say('There is nothing to download.');
 }
 
-$('zip').onclick = () => attempt(saveShown);
-$('save-chosen').onclick = () => withSelection(saveSelection);
-$('label-chosen').onclick = () => withSelection(actions.label);
+$('zip').onclick = () => attempt(() => once('download', saveShown));
+$('save-chosen').onclick = () => withSelection(({ paths }) => once('download', () => saveSelection([...paths.keys()])));
+$('label-chosen').onclick = () => withSelection(label);
 $('move-chosen').onclick = () => withSelection(actions.move);
 $('copy-chosen').onclick = () => withSelection(actions.copy);
 $('remove-chosen').onclick = () => withSelection(actions.remove);
-$('restore-chosen').onclick = () => withSelection(paths => (place.deleted ? actions.restoreDeleted(paths) : actions.restore(paths, place.at)));
+$('restore-chosen').onclick = () => withSelection(({ paths }) => restore({ paths: [...paths.keys()], seen: list.revision, at: place.deleted ? 0 : place.at }));
 $('clear-chosen').onclick = () => { list.clear(); $('list').focus(); };
 $('all').onchange = () => (field('all').checked ? list.select(0, list.count) : list.clear());
 addEventListener('keydown', event => { // the list has its own, for when it has the focus

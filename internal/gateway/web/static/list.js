@@ -1,6 +1,7 @@
 // The rows of a folder. Only those in view are in the document, and of a large folder only
 // the pages near them in memory, so that a million entries cost no more than a screen of them.
 import { $, h, size, when, kindOf, ending, facts } from './dom.js';
+import { focusChanged } from './gate.js';
 import { icon } from './icons.js';
 import { labels, showValue } from './values.js';
 
@@ -46,8 +47,9 @@ export async function absentFrom(source, paths, atHand) {
 }
 
 export class List {
-  /** @type {Set<string>} The paths that are selected, which need not be in memory as items. */
-  chosen = new Set();
+  /** @type {Map<string, number>} The paths that are selected, which need not be in memory as items, each with the revision that was shown then. */
+  chosen = new Map();
+  revision = 0; // that the source shows
   /** @type {Set<string>} Paths that somebody has just changed. */
   fresh = new Set();
   /** @type {Source} */
@@ -83,18 +85,20 @@ export class List {
 
   /**
    * Shows a source, of which one page is at hand. keep says that it is a later state of the one that is shown.
-   * @param {Source} source @param {number} offset @param {Item[]} items @param {boolean} keep
+   * @param {{source: Source, items: Item[], revision?: number}} content @param {number} offset @param {boolean} keep
+   * @param {number} [position] of the active row's path, if that is known
    */
-  show(source, offset, items, keep) {
+  show({ source, items, revision = 0 }, offset, keep, position) {
     const path = this.item(this.active)?.path, again = items.findIndex(item => item.path === path);
-    Object.assign(this, { source, pages: new Map([[offset / pageSize, items]]), under: new Set() });
+    Object.assign(this, { source, revision, pages: new Map([[offset / pageSize, items]]), under: new Set() });
     if (keep) {
-      const active = again < 0 ? Math.min(this.active, this.count - 1) : offset + again;
+      const active = again < 0 ? position ?? Math.min(this.active, this.count - 1) : offset + again;
+      if (path && again < 0 && position === undefined && document.activeElement === this.grid) focusChanged();
       if (this.from >= 0) this.from = Math.min(this.count - 1, Math.max(0, this.from + active - this.active));
       this.active = active;
       if (this.chosen.size) this.prune(items);
     } else {
-      Object.assign(this, { active: -1, from: -1, beforeRange: null, chosen: new Set(), selecting: null });
+      Object.assign(this, { active: -1, from: -1, beforeRange: null, chosen: new Map(), selecting: null });
       this.grid.scrollTop = 0;
     }
     this.draw();
@@ -104,7 +108,7 @@ export class List {
   // prune unselects what is gone.
   prune(atHand) {
     const { source } = this;
-    this.pruning = absentFrom(source, this.chosen, atHand).then(absent => {
+    this.pruning = absentFrom(source, this.chosen.keys(), atHand).then(absent => {
       if (source !== this.source) return;
       for (const path of absent) for (const paths of [this.chosen, this.beforeRange]) paths?.delete(path);
       this.on.selected();
@@ -201,7 +205,7 @@ export class List {
     const path = this.item(i)?.path;
     if (range && this.from >= 0) this.endRange(i);
     else {
-      if (path && !this.chosen.delete(path)) this.chosen.add(path);
+      if (path && !this.chosen.delete(path)) this.chosen.set(path, this.revision);
       [this.from, this.beforeRange] = [i, null];
     }
     this.active = i;
@@ -212,14 +216,14 @@ export class List {
 
   // endRange lets the range end at a row, so it may also shrink.
   endRange(i) {
-    this.chosen = new Set(this.beforeRange ??= this.chosen);
+    this.chosen = new Map(this.beforeRange ??= this.chosen);
     this.select(Math.min(i, this.from), Math.max(i, this.from) + 1);
   }
 
   // select selects rows, whether or not they are in memory.
   select(from, to) {
-    const { chosen } = this, near = to - from <= pageSize ? Array.from({ length: to - from }, (_, i) => this.item(from + i)?.path) : [undefined];
-    const add = paths => { for (const path of paths) chosen.add(path); };
+    const { chosen, revision } = this, near = to - from <= pageSize ? Array.from({ length: to - from }, (_, i) => this.item(from + i)?.path) : [undefined];
+    const add = paths => { for (const path of paths) chosen.set(path, revision); };
     const done = () => { this.draw(); this.on.selected(); };
     if (!near.includes(undefined)) add(near);
     else {
@@ -231,15 +235,15 @@ export class List {
     done();
   }
 
-  /** Returns the paths that are selected, once all of them are known. @returns {Promise<string[]>} */
+  /** Returns the paths that are selected, once all of them are known. @returns {Promise<Map<string, number>>} */
   async selection() {
     await this.selecting;
     await this.pruning;
-    return [...this.chosen];
+    return new Map(this.chosen);
   }
 
   clear() {
-    Object.assign(this, { from: -1, beforeRange: null, chosen: new Set(), selecting: null });
+    Object.assign(this, { from: -1, beforeRange: null, chosen: new Map(), selecting: null });
     this.draw();
     this.on.selected();
   }

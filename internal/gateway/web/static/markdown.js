@@ -1,7 +1,8 @@
 // Markdown as nodes. markdown-it parses it, and its tokens become elements of a fixed set:
 // HTML in the text stays text, and nothing is loaded from another server.
-import { address } from './api.js';
-import { h } from './dom.js';
+import { client } from './api.js';
+import { showContent } from './content.js';
+import { ending, h } from './dom.js';
 import { addressOf, parentOf } from './state.js';
 import MarkdownIt from './vendor/markdown-it.js';
 
@@ -93,10 +94,20 @@ function link(target, file) {
   return h('a', { href: addressOf(path, file.at), onclick });
 }
 
+/** @param {string} path @param {number} at @param {string} alt */
+function picture(path, at, alt) {
+  const element = h('img', { alt, loading: 'lazy' }), failed = () => element.removeAttribute('src');
+  // The server sends an SVG as text, so that it runs no script. As a picture with an address of data, it runs none either.
+  /** @param {string} url */
+  const asData = async url => `data:image/svg+xml,${encodeURIComponent(await (await client.request(url)).text())}`;
+  showContent(element, { path, at }, url => (ending(path) === 'svg' ? asData(url) : Promise.resolve(url)).then(src => { element.src = src; }, failed), failed);
+  return element;
+}
+
 /** @param {Token} token @param {File} file */
 function image(token, file) {
   const target = token.attrGet('src') ?? '', path = relative(target, file);
-  if (path !== null) return h('img', { src: address('files', path, { at: file.at, inline: true }), alt: token.content, loading: 'lazy' });
+  if (path !== null) return picture(path, file.at, token.content);
   const instead = link(target, file);
   instead.append(token.content || 'image');
   return instead;

@@ -1,15 +1,16 @@
 // What is known of one file or folder: a preview, its versions, its chunks.
 import * as actions from './actions.js';
 import { client } from './api.js';
-import { attributeChanges, drawAttributes, lostAttributes } from './attributes.js';
+import { attributeChanges, drawAttributes } from './attributes.js';
+import { choiceOf } from './change.js';
 import { compare } from './diff.js';
-import { $, h, put, attempt, confirmed, count, dialog, facts, failure, kindOf, leave, say, size, when } from './dom.js';
+import { $, h, put, attempt, count, dialog, facts, failure, kindOf, leave, size, when } from './dom.js';
 import { save, saveFolder } from './download.js';
 import { enlarge } from './folder.js';
 import { iconButton } from './icons.js';
-import { shareDialog } from './links.js';
+import { share } from './links.js';
 import { preview } from './preview.js';
-import { locate } from './seen.js';
+import { restore } from './restore.js';
 import { drawSharing } from './sharing.js';
 import { editable, go, join, nameOf, open, place, user, within } from './state.js';
 import { view } from './viewer.js';
@@ -71,7 +72,7 @@ export async function catchUp(by = '') {
   if ($('panel').querySelector('.interrupted')) return details(place.open);
   const mine = shown;
   if (!mine || place.at) return;
-  const now = await client.listing(mine.path, { limit: 1 }).then(({ node }) => node, error => (error.http === 404 ? null : mine));
+  const now = await client.listing(mine.path, { limit: 1 }).then(({ node, revision }) => ({ ...node, read: revision }), error => (error.http === 404 ? null : mine));
   if (mine !== shown) return;
   if (!now) {
     const removed = !user.link && await client.history(mine.path, mine.read, { entity: true }).then(all => all.at(-1).removed, () => false);
@@ -79,6 +80,7 @@ export async function catchUp(by = '') {
   } else if (now.digest?.['#sha256'] !== mine.digest?.['#sha256']) tell(`It was changed${by}.`, mine.path);
   else {
     $('panel').querySelector('.banner')?.remove();
+    if (now.entity === mine.entity) mine.read = Math.max(mine.read, now.read);
     if (now.revision !== mine.revision) await redrawAttributes(mine, now.revision);
   }
 }
@@ -87,39 +89,27 @@ export async function catchUp(by = '') {
 async function redrawAttributes(mine, revision) {
   if (!mine.path || user.link) return;
   mine.revision = revision;
-  drawAttributes($('panel').querySelector('.attributes'), mine.path, 0, { revision: mine.read });
+  drawAttributes($('panel').querySelector('.attributes'), mine.path, 0, () => choiceOf(mine.path, mine.read));
   const all = await client.history(mine.path).catch(() => null); // the listed versions still hold
   if (all && mine === shown && mine.revision === revision) listVersions($('panel').querySelector('.versions'), mine.path, all.reverse(), firstVersions);
 }
 
 // restoreVersion gives the file that had a path at a revision the content and the attributes of one version.
-async function restoreVersion(path, revision, version, moment) {
-  let to, exact;
-  for (let agreed = ''; ;) { // things may change while the question is open
-    [to] = await locate([path], { revision });
-    exact = await client.listing(to, { limit: 1 }).then(({ node }) => node.kind === 'file', error => (error.http === 404 ? false : Promise.reject(error)));
-    const lost = exact ? await lostAttributes(to, version) : [];
-    const warning = h('p', {}, to !== path && `It is /${to} now. `, lost.length > 0 && 'It loses these later attributes:', ...lost);
-    if (warning.textContent === agreed) break;
-    if (!await confirmed(`Restore ${nameOf(path)}?`, 'Its present state stays among its versions.', 'Restore', false, warning)) return;
-    agreed = warning.textContent;
-  }
-  await (version.path === to ? client.restore([to], version.at, { exact }) : client.copy({ from: version.path, at: version.at, to, replace: true, exact }));
-  say(`Restored as it was ${moment}`);
-  if (place.open === path && !place.at) await (to === path ? details(path) : open(to, true));
+async function restoreVersion(path, seen, version) {
+  const [to] = await restore({ paths: [path], seen, at: version.at, from: version.path }) ?? [];
+  if (to && place.open === path && !place.at) await (to === path ? details(path) : open(to, true));
 }
 
-function tools(path, node, revision) {
-  const seen = { revision: place.at ? 0 : revision };
-  const { at } = place, tool = (name, label, action, classes = '') => iconButton(name, label, ({ detail: clicks }) => clicks < 2 && attempt(action), `quiet ${classes}`);
+function tools(node) {
+  const { at } = place, { path } = node, chosen = () => choiceOf(path, node.read), tool = (name, label, action, classes = '') => iconButton(name, label, () => attempt(action), `quiet ${classes}`);
   return h('div', { class: 'tiles' },
     tool('download', 'Download', () => (node.kind === 'file' ? save : saveFolder)(path, at), 'main'),
-    user.name && !user.link ? tool('link', 'Share', () => shareDialog(path, at, seen)) : null,
-    at && user.write ? tool('restore', 'Restore', () => (node.kind === 'file' ? restoreVersion(path, at, { path, at }, `at revision ${at}`) : actions.restore([path], at))) : null,
-    editable() && tool('rename', 'Rename', () => actions.rename(path, seen)),
-    editable() && tool('move', 'Move', () => actions.move([path], seen)),
-    user.write && tool('copy', 'Copy', () => actions.copy([path], seen)),
-    editable() && tool('trash', 'Delete', () => actions.remove([path], seen), 'danger'));
+    user.name && !user.link ? tool('link', 'Share', () => share(chosen(), at)) : null,
+    at && user.write ? tool('restore', 'Restore', () => restore({ paths: [path], seen: at, at })) : null,
+    editable() && tool('rename', 'Rename', () => actions.rename(chosen())),
+    editable() && tool('move', 'Move', () => actions.move(chosen())),
+    user.write && tool('copy', 'Copy', () => actions.copy(chosen())),
+    editable() && tool('trash', 'Delete', () => actions.remove(chosen()), 'danger'));
 }
 
 // details shows the file or folder at a path, at the place's revision.
@@ -129,18 +119,19 @@ export async function details(path) {
   let listing;
   try { listing = await client.listing(path, { at, limit: 1 }); } catch (error) { return waiting.after(failure(error)); }
   if (!waiting.isConnected) return;
-  const { node } = listing, isFile = node.kind === 'file', file = { path, at, name: node.name, size: node.size, symlink: node.symlink, revision: node.revision };
+  const { node } = listing, isFile = node.kind === 'file', file = { path, at, name: node.name, size: node.size, symlink: node.symlink, digest: node.digest };
+  const mine = { ...node, path, read: listing.revision };
   const versions = h('ul', { class: 'entries versions', 'aria-label': 'Versions' }), sharing = h('div', { class: 'sharing' });
   const attributes = h('section', { class: 'attributes' });
   const figures = [['Size', isFile && count(node.size, 'byte')], ['Revision', String(node.revision)], ['SHA-256', node.digest?.['#sha256']]].filter(([, value]) => value);
   show(title(node.name, facts(node.symlink && 'Symbolic link', isFile ? size(node.size) : count(listing.count, 'item'), when(node.modified))),
     isFile && h('div', { class: 'frame', onclick: event => { if (event.target.matches('.preview > img')) enlarge(file); } },
       preview(file), iconButton('expand', 'Large view', () => enlarge(file), 'bare expand')),
-    tools(path, node, listing.revision), attributes, !user.link && h('h3', {}, 'Versions'), versions, sharing,
+    tools(mine), attributes, !user.link && h('h3', {}, 'Versions'), versions, sharing,
     h('dl', { class: 'facts' }, ...figures.flatMap(([key, value]) => [h('dt', {}, key), h('dd', {}, value)])));
-  shown = { ...node, path, read: listing.revision };
+  shown = mine;
   if (user.link) return isFile && drawSharing(sharing, path, [node], { at, whole: false });
-  if (path) drawAttributes(attributes, path, at, { revision: listing.revision });
+  if (path) drawAttributes(attributes, path, at, () => choiceOf(path, mine.read));
   try {
     const all = (await client.history(path, at)).reverse();
     listVersions(versions, path, all, firstVersions);
@@ -161,7 +152,7 @@ function listVersions(list, path, all, most) {
         h('small', {}, version === current && h('em', {}, 'Current '), facts(version.author && `by ${version.author}`, size(version.size), content(older) && content(older) === content(version) && 'same content', path && file.path !== path && `as ${version.name === nameOf(path) ? version.path : version.name}`)),
         older && attributeChanges(older, version)),
       version.kind === 'file' && h('span', { class: 'buttons' },
-        user.write && version !== current && button('Restore', () => restoreVersion(path, shown.read, file, `on ${date}`)),
+        user.write && version !== current && button('Restore', () => restoreVersion(path, shown.read, file)),
         content(older) && content(older) !== content(version) && ['text', ''].includes(kindOf(version.name)) && button('Diff', () => compare(version.name, older, version)),
         button('View', () => view(file, facts(date, version.author && `by ${version.author}`))), button('Save', () => save(file.path, file.at))));
   }), all.length > most && h('li', {}, h('button', { class: 'link', onclick: () => listVersions(list, path, all, most + 200) }, `${count(all.length - most, 'earlier version')}…`)));

@@ -1,9 +1,10 @@
-// A dialog for choosing a folder.
-import { client, makeFolder } from './api.js';
-import { cancelButton, checkName, faultLine, h, modal, put, submitButton } from './dom.js';
+// The question for a folder.
+import { client } from './api.js';
+import { makeFolder } from './change.js';
+import { checkName, faultLine, h, put, submitButton } from './dom.js';
 import { explain } from './errors.js';
 import { icon, iconButton } from './icons.js';
-import { join, parentOf, user } from './state.js';
+import { join, nameOf, parentOf, user } from './state.js';
 
 const pageSize = 200;
 
@@ -16,18 +17,11 @@ export function crumbs(path, attributes) {
   ]);
 }
 
-/**
- * Asks for a folder, and returns its path, or null.
- * @param {string} question @param {string} action @param {string} start
- * @param {Set<string> | null} moving paths that can go neither into themselves nor to where they are
- * @param {import('./dom.js').Child[]} notes stand above the buttons
- */
-export async function pickFolder(question, action, start, moving, ...notes) {
-  const parents = new Set([...moving ?? []].map(parentOf));
+/** Returns what asks for a folder. It stays where the user has gone, also if it is asked again. @param {string} start */
+export function folderPicker(start) {
   const trail = h('nav', { class: 'crumbs', 'aria-label': 'Destination' }), folders = h('div', { class: 'folders', tabindex: '-1' }), fault = faultLine();
-  const choose = submitButton(action, fault, async () => name.value && enterNew());
   const name = h('input', { 'aria-label': 'Name of the new folder', placeholder: 'Name of the new folder', hidden: true, spellcheck: 'false' });
-  let path = start, visit = 0;
+  let path = start, seen = 0, visit = 0, choose = h('button'), moving = new Set(), parents = new Set();
 
   const enable = name.oninput = () => { choose.disabled = !name.value && parents.size === 1 && parents.has(path); };
 
@@ -38,9 +32,10 @@ export async function pickFolder(question, action, start, moving, ...notes) {
   const add = async (offset, at = 0) => {
     const mine = visit, { names = [], directories, revision } = await client.listing(path, { at, offset, limit: pageSize, names: true });
     if (mine !== visit) return;
+    seen = revision;
     for (const one of names.slice(0, directories - offset)) {
       const to = join(path, one);
-      folders.append(h('button', { type: 'button', class: 'quiet', disabled: moving?.has(to), onclick: () => show(to) }, icon('folder'), h('span', {}, one), icon('right')));
+      folders.append(h('button', { type: 'button', class: 'quiet', disabled: moving.has(to), onclick: () => show(to) }, icon('folder'), h('span', {}, one), icon('right')));
     }
     const more = h('button', { type: 'button', class: 'link', onclick: () => { more.remove(); attempt(() => add(offset + pageSize, revision)); } }, 'More folders');
     if (offset + pageSize < directories) folders.append(more);
@@ -60,10 +55,10 @@ export async function pickFolder(question, action, start, moving, ...notes) {
   };
 
   const enterNew = async () => {
-    const { value } = name, to = join(path, value);
-    checkName(value);
-    await makeFolder(to);
-    show(to);
+    checkName(name.value);
+    const made = await makeFolder(join(path, name.value), seen);
+    seen = made.seen;
+    show(made.path);
   };
   name.onkeydown = event => {
     if (event.key !== 'Enter') return;
@@ -71,7 +66,22 @@ export async function pickFolder(question, action, start, moving, ...notes) {
     attempt(enterNew);
   };
   const create = iconButton('new-folder', 'New folder', () => { name.hidden = false; name.focus(); }, 'quiet first');
-  const closed = modal(question, trail, folders, name, ...notes, fault, h('div', { class: 'buttons' }, create, cancelButton(), choose));
-  show(start);
-  return await closed === action ? path : null;
+
+  return {
+    /**
+     * @param {string} title @param {string} label of the button
+     * @param {Set<string> | null} paths can go neither into themselves nor to where they are
+     * @param {import('./dom.js').Child[]} notes stand above the buttons
+     * @returns {import('./change.js').Question}
+     */
+    question(title, label, paths, ...notes) {
+      moving = paths ?? new Set();
+      parents = new Set([...moving].map(parentOf));
+      choose = submitButton(label, fault, async () => name.value && enterNew());
+      return { title, body: [trail, folders, name, ...notes, fault], buttons: [create, choose], opened: () => show(path) };
+    },
+    /** Returns the members of a request that name the folder. */
+    destination: () => ({ into: path, intoSeen: seen }),
+    name: () => nameOf(path) || user.home,
+  };
 }

@@ -1,6 +1,7 @@
 // What a file looks like.
 import { h, put, size, kindOf, ending, failure } from './dom.js';
 import * as api from './api.js';
+import { showContent } from './content.js';
 import { decode, encodingMenu } from './decode.js';
 
 export const mostText = 256 << 10;
@@ -48,17 +49,19 @@ async function fillText(place, file) {
   await draw(Boolean(render));
 }
 
-/** Returns an element that shows a file. @param {{path: string, at: number, name: string, size: number, symlink?: boolean, revision?: number}} file */
+/** Returns an element that shows a file. @param {import('./content.js').File & {name: string, size: number, symlink?: boolean}} file */
 export function preview(file) {
-  // A browser keeps the picture of an address, so each version has its own.
-  const url = api.address('files', file.path, { at: file.at, inline: true, version: file.revision }), kind = kindOf(file.name), label = `Preview of ${file.name}`;
+  const kind = kindOf(file.name), label = `Preview of ${file.name}`;
   const place = h('div', { class: 'preview' }), failed = error => put(place, failure(error));
   const onerror = () => api.beginning(file.path, file.at, 1).then(() => put(place, notice('This browser cannot show it.')), failed);
-  if (file.symlink) api.beginning(file.path, file.at, mostText).then(target => put(place, notice(`It points to ${new TextDecoder().decode(target)}`)), failed);
-  else if (kind === 'image') put(place, h('img', { src: url, alt: label, onerror }));
-  else if (kind === 'audio' || kind === 'video') put(place, h(kind, { src: url, controls: true, preload: 'metadata', 'aria-label': label, onerror }));
-  else if (kind === 'pdf') put(place, h('iframe', { src: url, title: label }));
-  else if (kind === 'text' || file.size <= 64 << 10) fillText(place, file).catch(failed);
-  else put(place, none());
+  showContent(place, file, url => {
+    if (file.symlink) api.beginning(file.path, file.at, mostText).then(target => put(place, notice(`It points to ${new TextDecoder().decode(target)}`)), failed);
+    else if (kind === 'image') put(place, h('img', { src: url, alt: label, onerror }));
+    else if (kind === 'audio' || kind === 'video') put(place, h(kind, { src: url, controls: true, preload: 'metadata', 'aria-label': label, onerror }));
+    else if (kind === 'pdf' && navigator.pdfViewerEnabled === false) put(place, notice('This browser cannot show a PDF. Download it instead.')); // a frame would save it unasked
+    else if (kind === 'pdf') put(place, h('iframe', { src: url, title: label }));
+    else if (kind === 'text' || file.size <= 64 << 10) fillText(place, file).catch(failed);
+    else put(place, none());
+  }, failed);
   return place;
 }

@@ -1,5 +1,6 @@
 // How the server has read the text of the search box: the line that says so, and the text that narrows that search.
 import { $, h, put } from './dom.js';
+import { uncomparedLine } from './uncompared.js';
 
 /** @typedef {Awaited<ReturnType<typeof import('./api.js').client.conditions>>} Reading */
 
@@ -30,21 +31,34 @@ export function warning() {
   return absent.length > 0 && h('p', { class: 'bad absent' }, 'No file here has ', ...absent.flatMap((parts, i) => [i > 0 && ', nor ', ...parts]), '.');
 }
 
-/** Says what the results are. @param {Reading | null} reading null without a search @param {boolean} searchesAttributes */
-export function showReading(reading, searchesAttributes) {
-  const isSame = JSON.stringify({ ...reading, revision: 0 }) === JSON.stringify({ ...shown, revision: 0 });
-  shown = reading;
+let said = '';
+
+/**
+ * Says what the results are.
+ * @param {Reading | null} reading null without a search @param {boolean} searchesAttributes @param {import('./uncompared.js').Uncompared[]} uncompared
+ */
+export function showReading(reading, searchesAttributes, uncompared = []) {
+  const saying = JSON.stringify([{ ...reading, revision: 0 }, uncompared]), isSame = saying === said;
+  [shown, said] = [reading, saying];
   if (isSame) return; // or a screen reader would repeat the line after every commit
   $('understood').hidden = !reading;
   if (!reading) return;
-  put($('understood'), h('p', {}, ...sentenceOf(reading, searchesAttributes)), warning());
+  put($('understood'), h('p', {}, ...sentenceOf(reading, searchesAttributes)), warning(), ...uncompared.map(uncomparedLine));
 }
 
 /** Returns an attribute's name or a plain word, in quotes if it needs them. @param {string} word */
 const quoted = word => (/^[\p{L}\w/.*?-]+$/u.test(word) && !/^(and|or|not)$/i.test(word) ? word : JSON.stringify(word));
 
-/** Returns the condition that an attribute has a value. Without a further zero, 1.375 could mean 1375. @param {string} name @param {unknown} value */
-export const conditionOn = (name, value) => `${quoted(name)}=${JSON.stringify(value).replace(/^-?\d+\.\d{3}$/, '$&0')}`;
+// A text means itself without quotes if it matches plainWords, and not syntaxWord. The server's suggestions follow the same rule.
+const plainWords = /^[\p{L}\p{N}][\p{L}\p{M}\p{N}_&/.+#@-]*( [\p{L}\p{N}][\p{L}\p{M}\p{N}_&/.+#@-]*)*$/u;
+const syntaxWord = /(^| )(and|or|not)( |$)|^(true|false|null|none|\P{L}*|\d+e\d+)$/iu;
+
+/** Returns what to type for a value. Quotes would leave out its other spellings. Without a further zero, 1.375 could mean 1375. @param {unknown} value */
+const typedForm = value =>
+  (typeof value === 'string' && plainWords.test(value) && !syntaxWord.test(value) ? value : JSON.stringify(value).replace(/^-?\d+\.\d{3}$/, '$&0'));
+
+/** Returns the condition that an attribute has a value. @param {string} name @param {unknown} value */
+export const conditionOn = (name, value) => `${quoted(name)}=${typedForm(value)}`;
 
 /** Returns the text that finds those of the shown results whose attribute has a value. @param {string} name @param {unknown} value */
 export function narrowedTo(name, value) {

@@ -22,9 +22,9 @@ export const same = (one, path, file) => one.path === path && one.size === file.
 export const discard = id => client.cancelUpload(id);
 
 // put uploads a file, or what is missing of it when an upload of it is there, and
-// tells how far it has come. What it promises is the file's ETag, if that is known.
-export function put({ path, file, id, seen }, tell) {
-  let stopped = false, arrived = 0, etag, stop = () => {};
+// tells how far it has come. What it promises is the file's ETag and whether it existed, if those are known.
+export function put({ to: { path, seen }, file, id }, tell) {
+  let stopped = false, arrived = 0, etag, existed, stop = () => {};
   const upload = {
     get id() { return id; },
     get arrived() { return arrived; },
@@ -43,6 +43,7 @@ export function put({ path, file, id, seen }, tell) {
       stop = sending.cancel;
       const answer = await sending.done;
       [offset, etag] = [Number(answer.getResponseHeader('Upload-Offset')), answer.getResponseHeader('ETag')];
+      existed = { true: false, false: true }[answer.getResponseHeader('Stardust-Created')];
     }
     if (stopped) throw canceled();
   };
@@ -59,6 +60,6 @@ export function put({ path, file, id, seen }, tell) {
       }
     }
   };
-  upload.done = run().then(() => ({ etag }));
+  upload.done = run().then(() => ({ etag, existed }));
   return upload;
 }

@@ -4,6 +4,7 @@ import { facts } from './dom.js';
 import { pageSize } from './list.js';
 import { inMemory, where } from './sources.js';
 import { addressOf, join, pagedAt } from './state.js';
+import { outOfOrder } from './uncompared.js';
 import { labels, labelsToSelect, memberOf, parse } from './values.js';
 
 /** @typedef {import('./list.js').Item} Item */
@@ -27,7 +28,7 @@ export async function excludedFolders(place) {
 }
 
 /** Returns one answer of /v1/search, whose numbers keep their digits. @param {string} top @param {object} query @param {AbortSignal} [signal] */
-export async function searchPage(top, query, signal) {
+async function searchPage(top, query, signal) {
   const answer = await client.request(address('search', top, query), { signal });
   const page = /** @type {{found: import('../../../../client/typescript/src/index.js').Found[], complete: boolean, next?: string}} */ (parse(await answer.text()));
   if (!page.complete && !page.next) throw new Error('The search takes too long. Search in a smaller folder.');
@@ -93,14 +94,26 @@ export async function search(place, order, part, byAttribute) {
   const matches = new Matches(place, { ...query, orderBy, select: [...columns, ...labelsToSelect()] }, columns);
   const items = await matches.slice(offset, offset + pageSize, signal);
   const count = matches.isComplete ? matches.items.length : await client.count(place.path, {}, { ...query, signal });
+  const uncompared = [];
+  if (reading.hasRange) {
+    const others = new Matches(place, { ...query, uncompared: true, select: columns }, columns);
+    uncompared.push({ items: await others.slice(0, firstMatches, signal), isComplete: others.isComplete, reason: 'could not be compared' });
+  }
+  if (chosen) {
+    // Each type is sorted by itself, so in a long list the others are at one of its ends.
+    const reversed = new Matches(place, { ...matches.query, orderBy: `${chosen.descending ? '' : '-'}${chosen.attribute}` }, columns);
+    const ends = [...matches.items, ...await reversed.slice(0, Math.min(firstMatches, count - matches.items.length), signal)];
+    const odd = outOfOrder([...new Map(ends.map(item => [item.path, item])).values()], columns.indexOf(chosen.attribute));
+    uncompared.push({ items: odd, isComplete: matches.isComplete, reason: `could not be sorted by ${chosen.attribute}` });
+  }
   const totals = `${count.toLocaleString()} found`;
   // The server orders names by their bytes. A few matches can have a folder's order instead, in which 2 comes before 10.
-  if (matches.isComplete && count <= firstMatches && !chosen) return { ...inMemory(matches.items, order, part, totals), columns, reading, revision };
+  if (matches.isComplete && count <= firstMatches && !chosen) return { ...inMemory(matches.items, order, part, totals), columns, reading, uncompared, revision };
   /** @type {import('./list.js').Source} */
   const source = {
     count,
     page: from => matches.slice(from, from + pageSize),
     paths: async (from, to) => (await matches.slice(from, to)).map(item => item.path),
   };
-  return { source, items, folders: 0, totals, columns, reading, revision };
+  return { source, items, folders: 0, totals, columns, reading, uncompared, revision };
 }

@@ -6,9 +6,8 @@ import { smallest } from './resumable.js';
 
 /**
  * @typedef {object} Upload
- * @property {string} path
+ * @property {{path: string, seen: number}} to its path, whose folder is that of the revision seen, unless that is 0
  * @property {File} file
- * @property {number} seen the revision at which the path was chosen, or 0
  * @property {string} [found] the ETag before the first try; empty if there was no file
  * @property {boolean} [mayBeStored] a try has been sent
  */
@@ -26,20 +25,20 @@ export async function etagOf(path, signal) {
 }
 
 /** Reports whether the server is known to have the file's content. @param {Upload} upload */
-async function isStored({ path, file }) {
+async function isStored({ to: { path }, file }) {
   if (file.size >= smallest) return false; // too large to compare in memory
   const theirs = await beginning(path, 0, file.size + 1), ours = new Uint8Array(await file.arrayBuffer());
   return theirs.length === ours.length && theirs.every((byte, i) => byte === ours[i]);
 }
 
 /**
- * Makes one try,. It returns whether there was a file already, and the new ETag if that is known.
+ * Makes one try. It returns whether there was a file already, and the new ETag if that is known.
  * @param {Upload} upload @param {(done: number) => void} tell @param {AbortSignal} signal
  */
 export async function put(upload, tell, signal) {
-  const { path, file } = upload;
+  const { to: { path, seen }, file } = upload;
   const unchanged = upload.found ? { 'If-Match': upload.found } : { 'If-None-Match': '*' };
-  const headers = { 'Content-Type': 'application/octet-stream', 'Stardust-Modified': new Date(file.lastModified).toISOString(), 'Stardust-Seen': upload.seen };
+  const headers = { 'Content-Type': 'application/octet-stream', 'Stardust-Modified': new Date(file.lastModified).toISOString(), 'Stardust-Seen': seen };
   if (upload.mayBeStored) Object.assign(headers, unchanged);
   upload.mayBeStored = true;
   const { done, cancel } = send('PUT', address('files', path), headers, file, (/** @type {number} */ sent) => tell(sent / Math.max(1, file.size)));

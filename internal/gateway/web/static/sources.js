@@ -16,8 +16,9 @@ import { labels, labelsToSelect, memberOf } from './values.js';
  * @property {string} totals
  * @property {string[]} [columns] the attributes that each item has values of
  * @property {import('./reading.js').Reading} [reading] what a search's text was taken for
+ * @property {import('./uncompared.js').Uncompared[]} [uncompared]
  * @property {number} [position] of the path to find
- * @property {number} [revision] that it shows, if that is known
+ * @property {number} [revision] that it shows
  */
 
 const mostNames = 10_000; // in one request
@@ -73,11 +74,11 @@ export const where = (path, top) => parentOf(path) !== top && `in ${join(parentO
  * @param {((path: string) => unknown) | null} restore null for who may not
  */
 export async function deleted({ path: top }, order, part, restore) {
-  const { deleted, complete } = await client.deleted(top, { limit: mostDeleted, signal: part.signal });
+  const { deleted, complete, revision } = await client.deleted(top, { limit: mostDeleted, signal: part.signal });
   const all = deleted.map(one => {
     const path = join(one.path), note = facts(where(path, top), one.author && `by ${one.author}`);
     return { path, name: nameOf(path), kind: one.kind, size: one.size ?? 0, time: one.time, note, href: addressOf(join(one.from), one.at), restore: restore ? () => restore(path) : undefined };
   });
   const totals = `${complete ? '' : 'The latest '}${count(all.length, 'deleted item')}`;
-  return inMemory(all, order, part, totals, false);
+  return { ...inMemory(all, order, part, totals, false), revision };
 }

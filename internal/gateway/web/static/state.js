@@ -13,7 +13,7 @@
 export const place = { path: '', at: 0, query: '', deleted: false, open: '' };
 
 /** What the server grants. A link to one revision has it as bound; whole is false within a root, and home names that root. */
-export const user = { name: '', write: false, whole: true, bound: 0, home: 'Home', isLeaving: false, link: /\/s\/[^/]+\/$/.test(location.pathname) };
+export const user = { name: '', write: false, whole: true, bound: 0, home: 'Home', database: '', isLeaving: false, link: /\/s\/[^/]+\/$/.test(location.pathname) };
 
 /** Returns the revision at which the further pages of a listing are read. A link shows no earlier one. @param {number} first that of the first page */
 export const pagedAt = first => (user.link ? user.bound : first);

@@ -1,11 +1,12 @@
 // History: the runs that changed the folder, and the banner of a view of the past. A commit that
 // stands alone counts as a run, and so does a revision with a tag.
-import { restore } from './actions.js';
 import { client } from './api.js';
-import { attributeNames, headline, showAll, summary, summarySince, words } from './changes.js';
-import { $, attempt, cancelButton, coalesced, confirmed, count, facts, field, h, modal, put, say, when } from './dom.js';
+import { answerButton, perform } from './change.js';
+import { attributeNames, headline, showAll, summary, words } from './changes.js';
+import { $, attempt, coalesced, count, facts, field, h, put, say, when } from './dom.js';
 import { explain } from './errors.js';
-import { addressOf, go, join, nameOf, place, user, within } from './state.js';
+import { restore } from './restore.js';
+import { addressOf, go, join, place, user, within } from './state.js';
 
 /** @typedef {import('./api.js').Commit} Commit */
 
@@ -53,12 +54,18 @@ function step(direction) {
 }
 
 /** @param {Commit} run */
-async function undo(run) {
+function undo(run) {
   const { path } = place, isLarge = run.first !== run.revision || total(run) > mostListed;
-  if (isLarge && !await confirmed(`Undo ${count(total(run), 'change')}?`, 'This takes back all that the run did in this folder.', 'Undo')) return;
-  await client.undo(run.revision, path, { run: true });
-  go({ at: 0, open: '' });
-  say('Undone');
+  const question = { title: `Undo ${count(total(run), 'change')}?`, body: [h('p', {}, 'This takes back all that the run did in this folder.')], buttons: [answerButton('Undo')] };
+  return perform({
+    name: 'undo',
+    ask: () => (isLarge ? question : null),
+    async run(_, write) { // the commit refuses if the same things have changed since
+      await write('POST', 'v1/undo', { revision: run.revision, path, run: true });
+      go({ at: 0, open: '' });
+      return 'Undone';
+    },
+  });
 }
 
 /** Leads to the folder's earlier history, if a commit moved it here. @param {number} revision @param {HTMLElement} line */
@@ -176,9 +183,6 @@ export function reread() {
   refresh();
 }
 
-/** @param {string} path @param {number} at */
-const isIncomplete = async (path, at) => (await client.listing(path, { at, limit: 1, names: true })).incomplete;
-
 async function drawBanner() {
   const { path, at } = place;
   $('incomplete').hidden = true;
@@ -189,7 +193,7 @@ async function drawBanner() {
   $('then-text').textContent = at ? `The past: revision ${at}.` : 'Deleted from this folder and the folders in it.';
   const [last] = at && !user.link ? await client.commits('', { before: at + 1, limit: 1 }).catch(() => []) : []; // what is said holds
   if (last && at === place.at) $('then-text').textContent = `The past: ${when(last.time)}, revision ${at}.`;
-  const incomplete = at && await isIncomplete(path, at).catch(() => false); // the folder's view says why
+  const incomplete = at && await client.listing(path, { at, limit: 1, names: true }).then(listing => listing.incomplete, () => false); // the folder's view says why
   if (at === place.at && path === place.path) $('incomplete').hidden = !incomplete;
 }
 
@@ -237,14 +241,5 @@ $('day').onchange = () => attempt(async () => {
 });
 $('restore-all').onclick = () => attempt(async () => {
   const { path, at } = place;
-  const [[last], since] = await Promise.all([client.commits('', { before: at + 1, limit: 1 }), summarySince(path, at)]);
-  const choice = await modal(`Restore ${nameOf(path) || 'everything'}?`,
-    h('p', {}, `The state of ${last ? `${when(last.time)}, ` : ''}revision ${at}. ${since}`),
-    await isIncomplete(path, at) && h('p', { class: 'bad' }, $('incomplete').textContent),
-    h('p', {}, 'Its files get the content that they had then, and those deleted since come back.'),
-    h('p', {}, '“Restore” keeps what was added since. “Restore exactly” moves that to Deleted, and removes attributes that were added.'),
-    h('div', { class: 'buttons' }, cancelButton(), h('button', { value: 'exact' }, 'Restore exactly'), h('button', { class: 'primary', value: 'merge' }, 'Restore')));
-  if (choice !== 'exact' && choice !== 'merge') return;
-  const done = await restore([path], at, choice === 'exact');
-  if (done) go({ at: 0, open: '' });
+  if (await restore({ paths: [path], seen: at, at })) go({ at: 0, open: '' });
 });

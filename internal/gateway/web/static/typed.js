@@ -21,5 +21,10 @@ export function elementsOf(text) {
   return Array.isArray(json) ? json : partsOf(text, labelPattern).map(unquoted).filter(Boolean);
 }
 
+const ignoringCase = new Intl.Collator('en', { sensitivity: 'base' });
+
+/** Returns the one of some labels or names that differs from a text only in case or accents, or else the text. @param {string} text @param {string[]} known */
+export const existingSpelling = (text, known) => (known.includes(text) ? text : known.find(one => ignoringCase.compare(one, text) === 0) ?? text);
+
 /** Returns what to type for one label. @param {string} element */
 export const asTyped = element => (elementsOf(element)[0] === element ? element : JSON.stringify(element));

@@ -1,12 +1,14 @@
 // Uploads: a few at a time, each whole or not at all on the server.
 import { $, h, put, attempt, count, facts, say, size } from './dom.js';
 import * as api from './api.js';
+import { makeFolder } from './change.js';
 import { explain } from './errors.js';
+import { bringsFiles } from './gate.js';
 import { iconButton } from './icons.js';
 import { isBusy, mayPass, obstacle, pause } from './outage.js';
 import * as resumable from './resumable.js';
 import * as single from './single.js';
-import { addressOf, join, user } from './state.js';
+import { addressOf, join, nameOf, parentOf, user } from './state.js';
 
 const atOnce = 3;
 const mostDone = 20; // rows of finished uploads
@@ -24,16 +26,26 @@ let batch;
 
 const summary = h('span', { class: 'summary' }), overall = h('progress', { max: 1, value: 0, 'aria-label': 'All uploads' }), rows = h('div', { class: 'rows', tabindex: '0', role: 'group', 'aria-label': 'Files' });
 const cancelAll = h('button', { onclick: () => { stopWaiting(); for (const one of active) one.cancel(); } }, 'Cancel all');
+const allAgain = h('button', { onclick: () => { for (const one of failed()) if (!one.isStale) one.again(); } }, 'All again');
 const close = iconButton('close', 'Close the list of uploads', () => { $('uploads').hidden = true; rows.replaceChildren(); }, 'quiet bare');
-put($('uploads'), h('div', { class: 'line' }, h('h2', {}, 'Uploads'), summary, cancelAll, close), overall, rows);
+put($('uploads'), h('div', { class: 'line' }, h('h2', {}, 'Uploads'), summary, cancelAll, allAgain, close), overall, rows);
 
 addEventListener('beforeunload', event => { if (active.size && !user.isLeaving) event.preventDefault(); });
+
+// failures has the uploads that have failed, by their rows.
+const failures = new WeakMap();
+const failed = () => [...rows.querySelectorAll('.failed')].map(row => failures.get(row)).reverse();
+
+// pending returns the paths of the uploads that would be lost with the page.
+export const pending = () => [...active, ...waiting].map(one => one.path);
 
 function summarize() {
   const busy = active.size > 0;
   $('uploads').hidden = false;
   cancelAll.hidden = overall.hidden = !busy;
   close.hidden = busy;
+  const failing = busy ? 0 : failed().length;
+  allAgain.hidden = failing < 2;
   if (!batch) return;
   const sent = [...active].reduce((sum, one) => sum + one.sent, batch.doneBytes), now = performance.now();
   batch.samples = [...batch.samples.filter(([time]) => now - time < rateWindow), [now, batch.moved]];
@@ -41,10 +53,11 @@ function summarize() {
   const seconds = Math.ceil((batch.bytes - sent) / rate), left = seconds < 90 ? `${seconds} s` : `${Math.round(seconds / 60)} min`;
   overall.value = sent / Math.max(1, batch.bytes);
   const waitsFor = [...active].find(one => one.waitsFor)?.waitsFor;
+  const missing = Math.max(failing, batch.files - batch.done);
   const pace = waitsFor ? `Paused until ${waitsFor}` : rate > 0 && `${size(rate)}/s · ${left} left`;
   summary.textContent = busy
     ? facts(`${batch.done.toLocaleString()} of ${count(batch.files, 'file')}`, `${size(sent)} of ${size(batch.bytes)}`, pace)
-    : facts(`${count(batch.done, 'file')} uploaded`, size(sent), batch.replaced > 0 && `${count(batch.replaced, 'file')} replaced`, batch.done < batch.files && `${(batch.files - batch.done).toLocaleString()} not`);
+    : facts(`${count(batch.done, 'file')} uploaded`, size(sent), batch.replaced > 0 && `${count(batch.replaced, 'file')} replaced`, missing > 0 && `${missing.toLocaleString()} not`);
 }
 
 function row(one, ...buttons) {
@@ -61,8 +74,20 @@ function clear(one) {
   if (!rows.firstChild) $('uploads').hidden = true;
 }
 
-// add uploads files of {path, file}. Their folders are those that had the paths at the revision seen.
-export function add(files, seen = 0) {
+// foldersIn returns a function that makes a folder at or beneath top, which was seen at a revision. It returns a path that
+// the folder has in some revision, so that a file follows its folder also if the upload itself has made that.
+export function foldersIn(top, seen) {
+  const known = new Map([[top, Promise.resolve({ path: top, seen })]]);
+  const make = path => find(parentOf(path)).then(above => makeFolder(join(above.path, nameOf(path)), above.seen));
+  const find = path => {
+    if (!known.has(path)) known.set(path, make(path).catch(error => { known.delete(path); throw error; }));
+    return known.get(path);
+  };
+  return find;
+}
+
+// add uploads files of {path, file}. Without folders, which foldersIn returns, they go by their paths alone.
+export function add(files, folders = async path => ({ path, seen: 0 })) {
   if (!files.length) return;
   if (!active.size) {
     batch = { files: 0, done: 0, replaced: 0, bytes: 0, doneBytes: 0, moved: 0, samples: [] };
@@ -71,7 +96,7 @@ export function add(files, seen = 0) {
   for (const { path, file, id } of files) {
     const left = unfinished.find(other => resumable.same(other, path, file));
     if (left) forget(left);
-    waiting.push({ path, file, seen, id: id ?? left?.id, sent: 0 });
+    waiting.push({ path, file, folders, id: id ?? left?.id, sent: 0 });
     batch.files++;
     batch.bytes += file.size;
   }
@@ -137,7 +162,9 @@ async function send(one, tell) {
     one.isStale = !await isUnchanged(one.file);
     if (one.isStale) throw new Error('The file was changed or removed after you chose it. Choose it again.');
     try {
-      one.found ??= await single.etagOf(one.path, signal);
+      const folder = await one.folders(parentOf(one.path));
+      one.to = { path: join(folder.path, nameOf(one.path)), seen: folder.seen };
+      one.found ??= await single.etagOf(one.to.path, signal);
       signal.throwIfAborted();
       upload = inPieces ? resumable.put(one, tell) : { done: single.put(one, tell, signal) };
       const { existed = Boolean(one.found), etag } = await upload.done;
@@ -189,9 +216,10 @@ async function run(one) {
     if (one.isStale && one.id) resumable.discard(one.id).catch(() => {}); // it expires anyway
     const replace = upload => {
       clear(one);
-      add([upload], one.seen);
+      add([upload], one.folders);
     };
-    const again = () => (one.isStale ? pick(file => replace({ path: one.path, file })) : replace(one));
+    failures.set(one.row, one);
+    const again = one.again = () => (one.isStale ? pick(file => replace({ path: one.path, file })) : replace(one));
     one.buttons.replaceChildren(h('button', { 'aria-label': `Upload ${one.path} again`, onclick: again }, 'Again'),
       iconButton('close', `Remove ${one.path} from the list`, () => clear(one), 'quiet bare'));
   }
@@ -270,7 +298,7 @@ async function dropped(transfer) {
 // target returns, with the revision at which it is seen; none are taken while that is null.
 export function acceptDrops(target) {
   let dragging = 0;
-  const accepted = event => event.dataTransfer?.types.includes('Files') && target() !== null;
+  const accepted = event => bringsFiles(event) && target() !== null;
   addEventListener('dragenter', event => { if (accepted(event)) { dragging++; $('drop').hidden = false; } });
   addEventListener('dragleave', event => { if (accepted(event) && --dragging <= 0) $('drop').hidden = true; });
   addEventListener('dragover', event => { if (accepted(event)) event.preventDefault(); });
@@ -281,9 +309,9 @@ export function acceptDrops(target) {
     $('drop').hidden = true;
     const { path: into, revision } = target();
     attempt(async () => {
-      const { files, empty } = await dropped(event.dataTransfer);
-      add(files.map(({ path, file }) => ({ path: join(into, path), file })), revision);
-      for (const path of empty) await api.makeFolder(join(into, path));
+      const { files, empty } = await dropped(event.dataTransfer), folders = foldersIn(into, revision);
+      add(files.map(({ path, file }) => ({ path: join(into, path), file })), folders);
+      for (const path of empty) await folders(join(into, path));
     });
   });
 }

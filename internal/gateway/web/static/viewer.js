@@ -42,6 +42,7 @@ export async function viewPhotos(first, at, others, left) {
   /** @param {number} by */
   const step = by => { if (paths[i + by]) { i += by; draw(); } };
   const previous = iconButton('left', 'Previous photo', () => step(-1), 'bare previous'), next = iconButton('right', 'Next photo', () => step(1), 'bare next');
+  for (const button of [previous, next]) button.toggleAttribute('data-repeats');
   const count = () => {
     position.textContent = paths.length > 1 ? `${(i + 1).toLocaleString()} of ${paths.length.toLocaleString()}` : '';
     previous.hidden = i === 0;
