@@ -97,20 +97,19 @@ export async function doubleClicker(page) {
       event.stopPropagation();
     }, true);
   });
-  const count = async ([x, y], caused, pauses = [100, 300, 500]) => {
+  /** Returns how many clicks get through, of a first one and those that follow at its place. */
+  const count = async (click, pauses = [100, 300, 500]) => {
     await page.evaluate(() => { window.clicks = 0; });
-    await page.mouse.click(x, y);
-    await caused();
+    await click();
     for (const pause of pauses) {
       await page.evaluate(pause => { window.pause = pause; }, pause);
-      await page.mouse.click(x, y);
+      await page.mouse.down();
+      await page.mouse.up();
     }
     return page.evaluate(() => { window.pause = 1000; return window.clicks; });
   };
   const doubleClick = async (control, caused) => {
-    await control.click({ trial: true });
-    const { x, y, width, height } = await control.boundingBox();
-    if (await count([x + width / 2, y + height / 2], caused) !== 1) throw new Error(`a double click on ${control} acts twice`);
+    if (await count(() => control.click().then(caused)) !== 1) throw new Error(`a double click on ${control} acts twice`);
   };
   return Object.assign(doubleClick, { count });
 }

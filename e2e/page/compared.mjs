@@ -46,7 +46,7 @@ await withPage(async ({ address, page, row, button, said, put, send, shootAll })
     ['2026-02-30', '2026-02-30 is no day of the calendar.'], ['Mai 2026 bis 3', 'text'], ['$3,200.00', 'number, 3200'], ['1.999,-', 'number, 1999'], ['2.400,00 €', 'number, 2400'],
   ]) {
     await value.fill(typed);
-    await dialog.locator('.value').getByText(reading).first().waitFor();
+    await dialog.locator('.value').getByText(reading, { exact: true }).waitFor();
   }
   await shootAll('existing-name');
   await button('Save', '#dialog').click();

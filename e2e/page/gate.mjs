@@ -20,7 +20,7 @@ await withPage(async ({ address, page, row, button, said, put, post, text }) => 
     }));
     const repeating = [];
     await page.evaluate(() => { window.isHolding = true; });
-    for (const { at, name } of controls) if (await doubleClick.count(at, () => {}, [500]) !== 1) repeating.push(name);
+    for (const { at, name } of controls) if (await doubleClick.count(() => page.mouse.click(...at), [500]) !== 1) repeating.push(name);
     await page.evaluate(() => { window.isHolding = false; });
     const unexpected = repeating.filter(name => !/^(Sort by .*|(Earlier|Later) change|(Next|Previous) photo)$/.test(name));
     check(`${scene}: of ${controls.length} controls, only those for stepping take a second click ${unexpected}`, controls.length > 0 && unexpected.length === 0);
@@ -30,7 +30,7 @@ await withPage(async ({ address, page, row, button, said, put, post, text }) => 
   await visit('docs/guide.md', 'plan.txt');
   await button('History').click();
   await button('Diff').first().waitFor();
-  await button('Undo this').waitFor();
+  for (const part of ['#undo', '.markdown', '.attributes button', '.chunks']) await page.locator(part).waitFor();
   await walk('a folder with details and history');
   await button('History').click();
   await row('plan.txt').getByRole('checkbox').check();
@@ -42,6 +42,7 @@ await withPage(async ({ address, page, row, button, said, put, post, text }) => 
   await visit(`?at=${revision}`, 'notes.md');
   await walk('the past');
   await visit('?deleted=true', 'song.mp3');
+  await button('Restore song.mp3').waitFor();
   await walk('deleted files');
 
   // Folders.

@@ -356,7 +356,10 @@ func (p *typedParser) suspectTime(c typedComparison, asRead test) {
 
 // suspectNumber suspects a bound in the search box that begins like a number and is none, as in amount>1k.
 func (p *typedParser) suspectNumber(c typedComparison, asRead test) {
-	if p.isForSearchBox && leadingDigits(c.value) > 0 && asRead.numbers == nil && asRead.times == nil && !beginsAsStoredTime(c.value) {
+	if !p.isForSearchBox || leadingDigits(c.value) == 0 || asRead.numbers != nil || beginsAsStoredTime(c.value) {
+		return
+	}
+	if _, _, err := parse.TimeSpan(c.value, p.now); err != nil && !isAmbiguous(err) {
 		p.suspect(unclearError(c, "numbers", errors.New("is not a number")), evidence(passing(c.name, test{scalars: valuekey.Set{valuekey.Numbers()}})))
 	}
 }
