@@ -1,6 +1,6 @@
-// What the scripts here share: a real browser, and words for promises.
+// What the scripts here share: a real Chromium, and words for promises.
 import { mkdirSync } from 'node:fs';
-import { chromium, firefox } from 'playwright-core';
+import { chromium } from 'playwright-core';
 
 const switches = ['--disable-gpu', '--disable-quic', '--no-first-run', '--disable-background-networking', '--disable-component-update', '--disable-sync'];
 
@@ -12,8 +12,7 @@ function pauseBeforeEvents() {
 }
 
 export async function launch(executablePath) {
-  const isFirefox = /firefox[^/]*$/.test(executablePath);
-  const browser = await (isFirefox ? firefox.launch({ executablePath, channel: 'moz-firefox' }) : chromium.launch({ executablePath, args: switches }));
+  const browser = await chromium.launch({ executablePath, args: switches });
   const newContext = browser.newContext.bind(browser);
   browser.newContext = async options => {
     const context = await newContext(options);

@@ -107,7 +107,6 @@ await withPage(async ({ address, page, row, button, said, put, post, text }) => 
   check('a running action is not begun again, and navigation works meanwhile', tallies === 1);
 
   // A picture that is dragged by a slip. Playwright's own mouse would leave the file out of the drag.
-  if (page.context().browser().browserType().name() !== 'chromium') return;
   await visit('pictures/star.png', 'star.png');
   await page.waitForFunction(() => document.querySelector('.preview img')?.naturalWidth > 0);
   await page.evaluate(() => {
