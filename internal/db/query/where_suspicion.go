@@ -356,7 +356,8 @@ func (p *typedParser) suspectTime(c typedComparison, asRead test) {
 
 // suspectNumber suspects a bound in the search box that begins like a number and is none, as in amount>1k.
 func (p *typedParser) suspectNumber(c typedComparison, asRead test) {
-	if !p.isForSearchBox || leadingDigits(c.value) == 0 || asRead.numbers != nil || beginsAsStoredTime(c.value) {
+	isDoubted := asRead.scalars.Contains(valuekey.OfNumber("0")) // a doubt passes all numbers, and has its own message
+	if !p.isForSearchBox || leadingDigits(c.value) == 0 || asRead.numbers != nil || isDoubted || beginsAsStoredTime(c.value) {
 		return
 	}
 	if _, _, err := parse.TimeSpan(c.value, p.now); err != nil && !isAmbiguous(err) {
