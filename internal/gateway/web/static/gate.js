@@ -59,17 +59,12 @@ const isAstray = ({ timeStamp, detail }) => timeStamp - aim.arrived < settling |
 /** @param {MouseEvent} event */
 function click(event) {
   if (event.detail === 0) return; // it comes from a key, which has passed the gate
+  // A double click belongs to what its first click was on. The browser's own event goes by the second one.
+  if (event.detail === 2) lastClicked?.dispatchEvent(new MouseEvent('dblclick', { bubbles: true }));
   const isRepeat = event.detail > 1 || event.timeStamp - aim.clicked < settling;
   if (isOn(event, controls) && (isAstray(event) || isRepeat && !isOn(event, repeatable))) return drop(event);
   aim.clicked = performance.now();
   if (event.detail === 1) lastClicked = event.target;
-}
-
-/** Gives a double click to what its first click was on. @param {MouseEvent} event */
-function doubleClick(event) {
-  if (!event.isTrusted) return;
-  drop(event);
-  lastClicked?.dispatchEvent(new MouseEvent('dblclick', { bubbles: true }));
 }
 
 function forgetFocus() { focus = { arrived: -Infinity, pressed: -Infinity }; }
@@ -113,7 +108,7 @@ export function guardInput() {
     if (isAstray(event) && isOn(event, `${controls}, dialog`) && !isOn(event, 'input')) event.preventDefault();
   }, first);
   addEventListener('click', click, first);
-  addEventListener('dblclick', doubleClick, first);
+  addEventListener('dblclick', event => { if (event.isTrusted) drop(event); }, first);
   addEventListener('keydown', key, first);
   addEventListener('input', forgetFocus, first);
   addEventListener('dragstart', event => event.dataTransfer?.setData(ownDrag, 'true'), first);
