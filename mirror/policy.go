@@ -222,6 +222,11 @@ func (h Handle) GetRemote(ctx context.Context, path objectstore.Path) ([]byte, e
 	return h.m.getRemote(ctx, path)
 }
 
+// HeadRemote asks the remote for an object's metadata, and retries transient errors. It skips the policy.
+func (h Handle) HeadRemote(ctx context.Context, path objectstore.Path) (objectstore.ObjectMeta, error) {
+	return h.m.head(ctx, h.m.retry, path)
+}
+
 // ListRemote lists the objects in the remote. Like a download, it resumes after transient errors and stalled
 // connections. options may be nil.
 func (h Handle) ListRemote(ctx context.Context, options *objectstore.ListOptions) iter.Seq2[objectstore.ObjectMeta, error] {

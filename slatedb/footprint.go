@@ -31,14 +31,14 @@ type selection struct {
 // newFootprint takes the footprint of a manifest of the database at root.
 func newFootprint(m *Manifest, root objectstore.Path, owners *owners) *footprint {
 	resolver := m.Resolver(root)
-	home := owners.number(resolver.DatabaseRoot)
+	home := owners.of(root).number
 	f := &footprint{partial: m.IsNewerFormat()}
 	for prefix, tree := range m.Trees() {
 		refs := make([]sstRef, 0, tree.Size())
 		for view := range tree.SSTViews() {
 			ref := newSSTRef(home, view.SST.ID)
 			if owner, external := resolver.External[view.SST.ID]; external {
-				ref.owner = owners.number(owner)
+				ref.owner = owners.of(owner).number
 			}
 			refs = append(refs, ref)
 		}

@@ -54,8 +54,9 @@ func FuzzDecodeManifest(f *testing.F) {
 		// Whatever was decoded can be used.
 		resolver := m.Resolver("db")
 		for _, id := range m.SSTs() {
-			if _, ok := slateformat.ParseName(resolver.SSTPath(id)); !ok {
-				t.Errorf("path %q is not an SST's", resolver.SSTPath(id))
+			path := slateformat.SSTPath(resolver.Root(id), id)
+			if _, ok := slateformat.ParseName(path); !ok {
+				t.Errorf("path %q is not an SST's", path)
 			}
 		}
 		m.View()

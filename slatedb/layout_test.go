@@ -69,7 +69,7 @@ func TestExternalSSTsResolveUnderTheirOwner(t *testing.T) {
 		theirs:    "parent/compacted/" + theirs.String() + ".sst",
 		elsewhere: "a/%2E%2E/b c/%01%2A/%C3%BC/compacted/" + elsewhere.String() + ".sst",
 	} {
-		path := m.Resolver("clone").SSTPath(id)
+		path := slateformat.SSTPath(m.Resolver("clone").Root(id), id)
 		equal(t, "path", string(path), want)
 		if _, ok := parsedPath(string(path)); !ok {
 			t.Errorf("%q is not a valid path", path)
@@ -80,7 +80,9 @@ func TestExternalSSTsResolveUnderTheirOwner(t *testing.T) {
 func TestARootHasThreeSpellings(t *testing.T) {
 	root := slateformat.RootOf("/my db/bücher~")
 	equal(t, "root", root, "my db/b%C3%BCcher%7E")
-	equal(t, "SST root", slateformat.SSTRoot(root), "my db/b%25C3%25BCcher%257E")
-	id := ulid.ULID{1}
-	equal(t, "path", (&slateformat.Manifest{}).Resolver(root).SSTPath(id), slateformat.SSTPath(slateformat.SSTRoot(root), id))
+	twice := objectstore.Path("my db/b%25C3%25BCcher%257E")
+	equalSlices(t, "SST roots", slateformat.SSTRoots(root), []objectstore.Path{root, twice})
+	equalSlices(t, "SST roots of a plain name", slateformat.SSTRoots("my db"), []objectstore.Path{"my db"})
+	equalSlices(t, "owners in the layout of 0.18", slateformat.RootsOf(twice), []objectstore.Path{root, twice})
+	equalSlices(t, "owners in the layout of 0.19", slateformat.RootsOf(root), []objectstore.Path{root, "my db/bücher~"})
 }

@@ -43,8 +43,10 @@ type MultiPolicy struct {
 	evicting sync.Mutex
 
 	mu sync.RWMutex // never held across a call of the mirror
-	// databases has the known databases by their SST root. A named one is there for each of its possible roots.
+	// databases has the known databases by their root. A named one is there for each of its possible roots.
 	databases map[objectstore.Path]*database
+	// encodedTwice has the same databases by slateformat.EncodedTwice of those roots, where that is another path.
+	encodedTwice map[objectstore.Path]*database
 	// borrowers has, by SST root, the other databases that have referenced SSTs under that root. The slices are
 	// immutable.
 	borrowers map[objectstore.Path][]*database
@@ -66,7 +68,7 @@ var (
 // database is what a MultiPolicy knows of one database.
 type database struct {
 	policy  *Policy
-	sstRoot objectstore.Path
+	root    objectstore.Path // of a named database, the likeliest
 	isNamed bool
 	tenancy
 
@@ -84,7 +86,7 @@ type database struct {
 	stopPolls      func() // nil while it is not polled
 	idleManifestID uint64 // the newest manifest when it became idle
 
-	// lenderCount is how many of the policy's owners are entered in MultiPolicy.borrowers. It is guarded by
+	// lenderCount is how many of the owners' SST roots are entered in MultiPolicy.borrowers. It is guarded by
 	// MultiPolicy.evicting.
 	lenderCount int
 
@@ -106,7 +108,8 @@ func NewMultiPolicy(selection Selection, options *PolicyOptions) (*MultiPolicy, 
 	selection.IdleAfter = cmp.Or(max(selection.IdleAfter, 0), DefaultIdleAfter)
 	m := &MultiPolicy{
 		selection: selection, options: options.normalize(),
-		databases: map[objectstore.Path]*database{}, borrowers: map[objectstore.Path][]*database{},
+		databases: map[objectstore.Path]*database{}, encodedTwice: map[objectstore.Path]*database{},
+		borrowers: map[objectstore.Path][]*database{},
 	}
 	m.options.Root, m.options.PathTags = nil, true
 	m.began = m.options.Clock.Now()
@@ -125,17 +128,31 @@ func (m *MultiPolicy) addNamed(name objectstore.Path) {
 	d.isNamed = true
 	d.isOpened.Store(true)
 	for _, root := range roots {
-		if m.databases[slateformat.SSTRoot(root)] == nil {
-			m.databases[slateformat.SSTRoot(root)] = d
+		if m.databases[root] == nil {
+			m.enter(root, d)
 		}
 	}
+}
+
+// enter makes a database known under a root. m.mu is held.
+func (m *MultiPolicy) enter(root objectstore.Path, d *database) {
+	m.databases[root] = d
+	if twice := slateformat.EncodedTwice(root); twice != root {
+		m.encodedTwice[twice] = d
+	}
+}
+
+// remove undoes enter for a database that is not named. m.mu is held.
+func (m *MultiPolicy) remove(d *database) {
+	delete(m.databases, d.root)
+	delete(m.encodedTwice, slateformat.EncodedTwice(d.root))
 }
 
 // newDatabase returns a database at root. If name is not nil, its policy finds the root from that name instead.
 func (m *MultiPolicy) newDatabase(root objectstore.Path, name *objectstore.Path) *database {
 	options := m.options
 	options.Root, options.Logger = name, options.Logger.With(slog.String("database", string(root)))
-	d := &database{policy: NewPolicy(&options), sstRoot: slateformat.SSTRoot(root)}
+	d := &database{policy: NewPolicy(&options), root: root}
 	d.isLimited = name == nil && m.selection.Limit > 0
 	d.needs.Store(new(map[objectstore.Path]int64))
 	if d.isLimited {
@@ -158,15 +175,31 @@ func (m *MultiPolicy) all() []*database {
 	m.mu.RLock()
 	all := slices.Collect(maps.Values(m.databases))
 	m.mu.RUnlock()
-	slices.SortFunc(all, func(a, b *database) int { return cmp.Compare(a.sstRoot, b.sstRoot) })
+	slices.SortFunc(all, func(a, b *database) int { return cmp.Compare(a.root, b.root) })
 	return slices.Compact(all)
 }
 
-// find returns the database that owns an SST root, or nil, and the databases that borrow from that root.
-func (m *MultiPolicy) find(sstRoot objectstore.Path) (owner *database, borrowers []*database) {
+// at returns the database with a root, or nil.
+func (m *MultiPolicy) at(root objectstore.Path) *database {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.databases[sstRoot], m.borrowers[sstRoot]
+	return m.databases[root]
+}
+
+// find returns the database that owns an SST root, or nil, and the others that may use SSTs under that root. The caller
+// must not change the slice.
+func (m *MultiPolicy) find(sstRoot objectstore.Path) (owner *database, borrowers []*database) {
+	m.mu.RLock()
+	owner, other, borrowers := m.databases[sstRoot], m.encodedTwice[sstRoot], m.borrowers[sstRoot]
+	m.mu.RUnlock()
+	if owner == nil || other == nil || other == owner {
+		return cmp.Or(owner, other), borrowers
+	}
+	// One database's root is the other's, encoded twice. The one that is less likely to be meant counts as a borrower.
+	if !owner.isOpened.Load() || other.isOpened.Load() && other.policy.state.owners.of(other.root).sstRoot() == sstRoot {
+		owner, other = other, owner
+	}
+	return owner, append(slices.Clip(borrowers), other)
 }
 
 // now returns the time since the policy was made.
@@ -174,20 +207,31 @@ func (m *MultiPolicy) now() time.Duration { return m.options.Clock.Now().Sub(m.b
 
 // use records a call for the named object, and returns its database. It returns nil if that is not selected.
 func (m *MultiPolicy) use(name slateformat.Name) *database {
-	root, sstRoot, opens := name.Root, name.Root, name.Kind == slateformat.KindManifest || name.Kind == slateformat.KindCompactions
+	var d *database
+	opens := name.Kind == slateformat.KindManifest || name.Kind == slateformat.KindCompactions
 	if opens {
-		sstRoot = slateformat.SSTRoot(root)
+		d = m.at(name.Root)
+	} else {
+		d, _ = m.find(name.Root)
 	}
-	d, _ := m.find(sstRoot)
 	if d.useIfActive() && (d.isOpened.Load() || !opens) {
 		return d
 	}
+	if d != nil {
+		return m.wake(d.root, opens)
+	}
+	roots := []objectstore.Path{name.Root}
 	if !opens {
-		root = decodePath(sstRoot)
+		roots = slateformat.RootsOf(name.Root)
 	}
-	if d == nil && (!m.selection.matches(root) || slateformat.SSTRoot(root) != sstRoot) {
-		return nil
+	if i := slices.IndexFunc(roots, m.selection.matches); i >= 0 {
+		return m.wake(roots[i], opens)
 	}
+	return nil
+}
+
+// wake is activate for a caller that does not hold m.mu.
+func (m *MultiPolicy) wake(root objectstore.Path, opens bool) *database {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.activate(root, opens)
@@ -206,10 +250,10 @@ func (d *database) useIfActive() bool {
 
 // activate makes a selected database known and not idle, and starts its polls once it is opened. m.mu is held.
 func (m *MultiPolicy) activate(root objectstore.Path, opens bool) *database {
-	d := m.databases[slateformat.SSTRoot(root)]
+	d := m.databases[root]
 	if d == nil {
 		d = m.newDatabase(root, nil)
-		m.databases[d.sstRoot] = d
+		m.enter(root, d)
 	}
 	d.wasUsed.Store(true)
 	d.idle.Store(false)
@@ -273,6 +317,10 @@ func (m *MultiPolicy) ReadRoute(path objectstore.Path, _ *objectstore.GetOptions
 func (m *MultiPolicy) routeSSTRead(path objectstore.Path, name slateformat.Name) mirror.ReadRoute {
 	m.cache.Read(path, 1, 0)
 	owner, borrowers := m.find(name.Root)
+	isMisplaced := owner != nil && owner.policy.noteMisplaced(path)
+	for _, d := range borrowers {
+		isMisplaced = d.policy.noteMisplaced(path) || isMisplaced
+	}
 	for _, d := range borrowers {
 		if d.retains(name) {
 			if owner == nil {
@@ -292,9 +340,10 @@ func (m *MultiPolicy) routeSSTRead(path objectstore.Path, name slateformat.Name)
 		m.recordUse(owner)
 		route = owner.policy.routeUntaggedRead(path, name)
 	}
-	// After a restart, a copy may be needed by a database whose manifest has not been read yet.
+	// After a restart, a copy may be needed by a database whose manifest has not been read yet. A misplaced
+	// SST may be about to be retained.
 	handle := m.handle.Load()
-	if route == mirror.ReadRemote && handle != nil && handle.Contains(path) {
+	if route == mirror.ReadRemote && (isMisplaced || handle != nil && handle.Contains(path)) {
 		m.recordOwnerlessRead(name.Root)
 		return mirror.ReadThrough
 	}

@@ -163,9 +163,10 @@ func (m *MultiPolicy) makeIdleIf(d *database, condition func() bool) {
 }
 
 func (m *MultiPolicy) forgetIf(handle mirror.Handle, d *database, condition func() bool) {
-	if m.stopIf(d, condition, func() { delete(m.databases, d.sstRoot) }) {
+	if m.stopIf(d, condition, func() { m.remove(d) }) {
 		m.removeBorrower(d)
-		m.evictUnretained(handle, slices.DeleteFunc(d.retainedPaths(), m.isRootBeingRead))
+		paths := d.policy.state.owners.everyPath(d.policy.state.view().retained.minus(nil))
+		m.evictUnretained(handle, slices.DeleteFunc(paths, m.isRootBeingRead))
 	}
 }
 
@@ -185,7 +186,7 @@ func (m *MultiPolicy) isGone(ctx context.Context, handle mirror.Handle, d *datab
 			continue
 		}
 		name, _ := slateformat.ParseName(path)
-		if name.Root == d.sstRoot {
+		if d.policy.state.view().isHome(name.Root) {
 			return false
 		}
 		hasCopies = true

@@ -35,14 +35,14 @@ func (m *MultiPolicy) isRetained(name slateformat.Name) bool {
 func (m *MultiPolicy) enterBorrower(d *database) {
 	m.evicting.Lock()
 	defer m.evicting.Unlock()
-	roots := d.policy.state.owners.all()
+	roots := d.policy.state.owners.allSSTRoots()
 	if d.lenderCount == len(roots) {
 		return
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, root := range roots[d.lenderCount:] {
-		if root != d.policy.state.view().sstRoot {
+		if !d.policy.state.view().isHome(root) {
 			m.borrowers[root] = append(slices.Clip(m.borrowers[root]), d)
 		}
 	}
@@ -53,7 +53,7 @@ func (m *MultiPolicy) enterBorrower(d *database) {
 func (m *MultiPolicy) removeBorrower(d *database) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, root := range d.policy.state.owners.all() {
+	for _, root := range d.policy.state.owners.allSSTRoots() {
 		m.borrowers[root] = slices.DeleteFunc(slices.Clone(m.borrowers[root]), func(other *database) bool { return other == d })
 		if len(m.borrowers[root]) == 0 {
 			delete(m.borrowers, root)

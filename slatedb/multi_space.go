@@ -85,7 +85,7 @@ func byLastRead(a, b *database) int { return cmp.Compare(a.lastRead.Load(), b.la
 func (m *MultiPolicy) needOf(path objectstore.Path) eviction.Need {
 	name, ok := slateformat.ParseName(path)
 	isExempt := func(d *database) bool {
-		return !d.isLimited && !d.isIdle() && (d.policy.state.view().sstRoot == name.Root || d.retains(name))
+		return !d.isLimited && !d.isIdle() && (d.policy.state.view().isHome(name.Root) || d.retains(name))
 	}
 	isNeeded := func(d *database) bool {
 		_, isLive := (*d.needs.Load())[path]
@@ -134,7 +134,8 @@ func (d *database) liveSSTs() map[objectstore.Path]int64 {
 		}
 	}
 	for view := range v.newest.AllSSTViews() {
-		name, info := slateformat.Name{Root: resolver.Root(view.SST.ID), Kind: slateformat.KindCompacted, SST: view.SST.ID}, &view.SST.Info
+		sstRoot := d.policy.state.owners.of(resolver.Root(view.SST.ID)).sstRoot()
+		name, info := slateformat.Name{Root: sstRoot, Kind: slateformat.KindCompacted, SST: view.SST.ID}, &view.SST.Info
 		if d.policy.retains(v, name) {
 			sizes[name.Path()] = int64(min(info.IndexOffset, maxSSTSection) + min(info.IndexLen, maxSSTSection))
 		}
@@ -189,7 +190,7 @@ func (m *MultiPolicy) recordSharedUse(name slateformat.Name) {
 		return isSettled
 	})
 	if reader != nil && reader.isIdle() {
-		reader = m.use(slateformat.Name{Root: reader.sstRoot, Kind: slateformat.KindCompacted})
+		reader = m.wake(reader.root, false)
 	}
 	if reader != nil {
 		m.recordUse(reader)
@@ -214,11 +215,12 @@ func (m *MultiPolicy) endUse(d *database) {
 }
 
 // lookWhenInDoubt stands in for the polls of a limited database, until ctx ends. It asks for the newest manifest only
-// if the clients have shown none, or if something fails, as it does once the known manifest is outdated.
+// if the clients have shown none, or if something fails, as it does once the known manifest is outdated
+// or its SSTs were moved.
 func (m *MultiPolicy) lookWhenInDoubt(ctx context.Context, handle mirror.Handle, d *database) {
 	p := d.policy
 	for pause := manifestGrace; m.options.Clock.Sleep(ctx, pause) == nil; pause = maxTidyInterval {
-		if d.awaitsManifest() || p.followErr.Load() != nil || d.hasFailingSSTs.Load() {
+		if d.awaitsManifest() || p.followErr.Load() != nil || d.hasFailingSSTs.Load() || p.doubtsLayout() {
 			err := p.observeLatest(ctx, handle, p.state.view())
 			if p.recordPollResult(ctx, err) {
 				p.options.Logger.Warn("cannot read the newest manifest; will try again", slog.Any("error", err))

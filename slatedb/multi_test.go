@@ -56,7 +56,7 @@ func TestWarmFindsTheDatabasesOfAPatternAndGoesOnAfterABrokenOne(t *testing.T) {
 		remote := newRemote()
 		selected := map[string]bool{"tenants/b": true, "tenants/ü": true, "db[1]": true, "tenants/b/below": false, "other": false}
 		sstOf := func(name string) objectstore.Path {
-			return sstPath(string(slateformat.SSTRoot(slateformat.RootOf(name))), 1)
+			return sstPath(string(slateformat.EncodedTwice(slateformat.RootOf(name))), 1)
 		}
 		for name := range selected {
 			putSST(t, remote, sstOf(name))

@@ -63,7 +63,7 @@ func (m *MultiPolicy) listRoots(ctx context.Context, handle mirror.Handle) ([]ob
 		}
 	}
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(roots)), func(root objectstore.Path) bool {
-		d, _ := m.find(slateformat.SSTRoot(root))
+		d := m.at(root)
 		return !patterns.matches(root) || d != nil && d.isNamed
 	}), nil
 }

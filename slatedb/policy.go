@@ -22,7 +22,13 @@ import (
 // The root of the database is recorded from the first .manifest or .compactions
 // object that is read or written, unless the options have one. Such
 // objects of another root are refused with [ErrOtherRoot] from then on. A read
-// records the root once it has found an object, a write when it begins.
+// records the root once it has found an object, a write when it begins. If the
+// database is a clone, those of the parents that its newest manifest names go
+// to the store, so that the clone can detach. Create a clone without the mirror.
+//
+// SlateDB 0.19 and its predecessors keep the SSTs of a database at different
+// paths if its name has a byte that they encode. The policy asks the store
+// which layout the database and each parent have, and follows a change.
 //
 // The local disk must have room for the whole database, for its active
 // checkpoints and for the outputs of running compactions (RFC 0034, Capacity).
@@ -132,6 +138,9 @@ func (p *Policy) Observe(ctx context.Context, path objectstore.Path, data []byte
 func (p *Policy) fetch(ctx context.Context, handle mirror.Handle, set sstSet) error {
 	if len(set) == 0 || p.onlyTracks {
 		return nil
+	}
+	if _, err := p.locate(ctx, handle, retainedSet{set}, ifUnknown); err != nil {
+		return err
 	}
 	paths := p.state.owners.paths(set)
 	if p.options.PassThrough {

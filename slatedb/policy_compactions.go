@@ -42,7 +42,7 @@ func (p *Policy) observeCompactions(ctx context.Context, name slateformat.Name, 
 // outputs collects those outputs of compactions whose segment is selected.
 // Outputs lie under the database's own root.
 func (p *Policy) outputs(root objectstore.Path, ssts iter.Seq2[[]byte, ulid.ULID], selects func(segment []byte) bool) sstSet {
-	home := p.state.owners.number(slateformat.SSTRoot(root))
+	home := p.state.owners.of(root).number
 	var refs []sstRef
 	for segment, id := range ssts {
 		if selects(segment) {
@@ -88,9 +88,13 @@ func (c *compactionsPoll) once(ctx context.Context, handle mirror.Handle) error 
 	p := c.policy
 	// Even if nothing is new: a download may have failed since.
 	outputs := p.outputs(c.root, c.latest.ActiveOutputs(), p.selector(p.state.view().newest))
-	if len(outputs) > 0 {
-		handle.Prefetch(p.state.owners.paths(outputs)...)
+	if len(outputs) == 0 {
+		return nil
 	}
+	if _, err := p.locate(ctx, handle, retainedSet{outputs}, ifUnknown); err != nil {
+		return err
+	}
+	handle.Prefetch(p.state.owners.paths(outputs)...)
 	return nil
 }
 

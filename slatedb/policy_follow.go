@@ -93,6 +93,9 @@ func (p *Policy) observeLatest(ctx context.Context, handle mirror.Handle, known 
 	if err := p.resolveRoot(ctx, handle); err != nil {
 		return err
 	}
+	if err := p.followMove(ctx, handle); err != nil {
+		return err
+	}
 	from := slateformat.Name{Root: p.state.view().root, Kind: slateformat.KindManifest}
 	follows := !known.newer(1) // there is a known manifest, and the listing begins with it
 	if follows {

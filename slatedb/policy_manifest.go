@@ -56,6 +56,10 @@ func (p *Policy) observeManifest(ctx context.Context, name slateformat.Name, dat
 		}
 	}
 
+	if err := p.locateForManifest(ctx, handle, m, retained); err != nil {
+		return err
+	}
+
 	// 4 to 7. Advance, unless another manifest overtook this one.
 	noticed := p.state.view().newest.IsNewerFormat()
 	advanced, current := p.state.advance(m, sha256.Sum256(data), retained, checkpoints, func(gone sstSet) {
@@ -78,7 +82,7 @@ func (p *Policy) observeManifest(ctx context.Context, name slateformat.Name, dat
 // release evicts SSTs that the policy has ceased to retain. With keepCopies, their copies stay until the
 // objects are deleted.
 func (p *Policy) release(handle mirror.Handle, gone sstSet, keepCopies bool) {
-	paths := p.state.owners.paths(gone)
+	paths := p.state.owners.everyPath(gone)
 	for _, path := range paths {
 		p.lost.remove(path)
 	}

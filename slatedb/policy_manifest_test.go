@@ -332,11 +332,12 @@ func TestAFailedDownloadFailsTheReadAndARepetitionRunsObserveAgain(t *testing.T)
 		putManifest(t, remote, l0(1, 1, 2))
 		n := newNode(t, remote, plainPolicy())
 		err := n.readManifest(1)
-		if !errors.Is(err, objectstore.ErrNotFound) || !strings.Contains(err.Error(), string(sstPath("db", 2))) {
-			t.Error(err)
+		if errors.Is(err, objectstore.ErrNotFound) || !strings.Contains(err.Error(), string(sstPath("db", 2))) {
+			t.Errorf("the manifest looks missing, or the SST is not named: %v", err)
 		}
-		if _, ok := errors.AsType[*mirror.PolicyError](err); !ok || !objectstore.IsNonRetryable(err) {
-			t.Errorf("not a non-retryable PolicyError: %v", err)
+		policyErr, ok := errors.AsType[*mirror.PolicyError](err)
+		if !ok || !objectstore.IsNonRetryable(err) || !errors.Is(policyErr.Source, objectstore.ErrNotFound) {
+			t.Errorf("not a non-retryable PolicyError with its cause: %v", err)
 		}
 		putSSTs(t, remote, 2)
 		n.mustRead(1)
@@ -458,7 +459,7 @@ func TestFixturesAreServedLocallyFromEveryManifest(t *testing.T) {
 					}
 					resolver := m.Resolver(f.Root())
 					for _, id := range m.SSTs() {
-						if !n.Handle().Contains(resolver.SSTPath(id)) {
+						if !n.Handle().Contains(slateformat.SSTPath(resolver.Root(id), id)) {
 							t.Errorf("manifest %d: SST %v is not local", want.ID, id)
 						}
 					}

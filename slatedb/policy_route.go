@@ -3,6 +3,7 @@ package slatedb
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
@@ -38,7 +39,7 @@ func metadataName(path objectstore.Path) (slateformat.Name, bool) {
 func (p *Policy) ReadRoute(path objectstore.Path, options *objectstore.GetOptions) (mirror.ReadRoute, error) {
 	if isMetadata(path) {
 		err := p.state.checkRoot(path)
-		if err != nil && p.refuse(err) == nil {
+		if err != nil && (p.state.isOfParent(path) || p.refuse(err) == nil) {
 			return mirror.ReadRemote, nil
 		}
 		return mirror.ReadObserve, err
@@ -57,7 +58,7 @@ func (p *Policy) ReadRoute(path objectstore.Path, options *objectstore.GetOption
 		return mirror.ReadRemote, nil
 	case tag.Retry != NoRetry:
 		return mirror.ReadRefetch, nil
-	case p.state.view().newest.IsNewerFormat():
+	case p.noteMisplaced(path) || p.state.view().newest.IsNewerFormat():
 		return mirror.ReadThrough, nil
 	default:
 		return mirror.ReadLocal, nil
@@ -72,7 +73,7 @@ func (*Policy) IsImmutable(path objectstore.Path) bool { return slateformat.IsIm
 func (p *Policy) PutRoute(path objectstore.Path, options *objectstore.PutOptions) (mirror.WriteRoute, error) {
 	if isMetadata(path) {
 		err := p.state.recordRoot(path)
-		if err != nil && p.refuse(err) == nil {
+		if err != nil && (p.state.isOfParent(path) || p.refuse(err) == nil) {
 			return mirror.WriteRemote, nil
 		}
 		return mirror.WriteObserve, err
@@ -130,7 +131,7 @@ func (p *Policy) ownsWrite(path objectstore.Path) bool {
 }
 
 func (p *Policy) owns(v *policyView, name slateformat.Name) bool {
-	return p.options.SegmentPredicate == nil && (!v.rootKnown || v.sstRoot == name.Root)
+	return p.options.SegmentPredicate == nil && (!v.rootKnown || v.isHome(name.Root))
 }
 
 // routeUntaggedRead routes the read of a compacted SST by its path. The SST is mirrored if it is the database's
@@ -140,7 +141,7 @@ func (p *Policy) routeUntaggedRead(path objectstore.Path, name slateformat.Name)
 	switch {
 	case p.lost.has(path):
 		return p.routeLostRead()
-	case p.owns(v, name) || p.retains(v, name):
+	case p.noteMisplaced(path) || p.owns(v, name) || p.retains(v, name):
 		return mirror.ReadThrough
 	}
 	return mirror.ReadRemote
@@ -154,7 +155,9 @@ func (p *Policy) routeLostRead() mirror.ReadRoute {
 	return mirror.ReadRemote
 }
 
+// retains reports whether a compacted SST is retained, and named in the layout that its database has.
 func (p *Policy) retains(v *policyView, name slateformat.Name) bool {
-	owner, known := p.state.owners.find(name.Root)
-	return known && v.retained.has(newSSTRef(owner, name.SST))
+	return slices.ContainsFunc(p.state.owners.under(name.Root), func(o *owner) bool {
+		return o.sstRoot() == name.Root && v.retained.has(newSSTRef(o.number, name.SST))
+	})
 }

@@ -232,8 +232,8 @@ func TestWithPathTagsAClonesReadsAreLocalAndOtherDatabasesAreNot(t *testing.T) {
 			if resolver.Root(id) != "clone" {
 				want = borrowed
 			}
-			requireRoutes(t, n.policy, resolver.SSTPath(id), objectstore.Extensions{}, want)
-			equal(t, "local", n.Handle().Contains(resolver.SSTPath(id)), true)
+			requireRoutes(t, n.policy, slateformat.SSTPath(resolver.Root(id), id), objectstore.Extensions{}, want)
+			equal(t, "local", n.Handle().Contains(slateformat.SSTPath(resolver.Root(id), id)), true)
 		}
 		// The parent's own SSTs are not the clone's business.
 		parent, err := slateformat.LatestManifest(t.Context(), remote, "parent")

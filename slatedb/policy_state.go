@@ -14,7 +14,7 @@ import (
 )
 
 // ErrOtherRoot says that a manifest or compactions object lies under another root
-// than the database that the policy mirrors.
+// than those of the database that the policy mirrors and of its parents.
 var ErrOtherRoot = errors.New("a mirror serves one SlateDB database, and this object belongs to another")
 
 // policyState is what a policy knows. Routes read the current view without a
@@ -34,8 +34,9 @@ type policyState struct {
 
 // policyView is one state of a policy. It is immutable.
 type policyView struct {
-	root, sstRoot objectstore.Path
-	rootKnown     bool
+	root      objectstore.Path
+	rootKnown bool
+	sstRoots  []objectstore.Path // those that the root may have
 	// candidateRoots has the roots that PolicyOptions.Root may stand for, until a manifest shows which.
 	candidateRoots []objectstore.Path
 	// newest is the newest manifest processed, nil before the first.
@@ -46,7 +47,7 @@ type policyView struct {
 	orphaned bool
 	lives    int
 	// retained must not be evicted: the selected SSTs of the newest manifest
-	// and of its active checkpoints.
+	// and then those of its active checkpoints.
 	retained retainedSet
 }
 
@@ -70,7 +71,7 @@ func (s *policyState) view() *policyView { return s.current.Load() }
 // at returns the view with a known root.
 func (v *policyView) at(root objectstore.Path) *policyView {
 	next := *v
-	next.root, next.sstRoot = root, slateformat.SSTRoot(root)
+	next.root, next.sstRoots = root, slateformat.SSTRoots(root)
 	next.rootKnown, next.candidateRoots = true, nil
 	return &next
 }
@@ -78,6 +79,19 @@ func (v *policyView) at(root objectstore.Path) *policyView {
 // admits reports whether a root may yet become the database's.
 func (v *policyView) admits(root objectstore.Path) bool {
 	return !v.rootKnown || slices.Contains(v.candidateRoots, root)
+}
+
+// isHome reports whether the database's own SSTs may lie under an SST root.
+func (v *policyView) isHome(sstRoot objectstore.Path) bool {
+	return slices.Contains(v.sstRoots, sstRoot)
+}
+
+// isOfParent reports whether a metadata object belongs to an external database of the newest manifest (RFC 0034, Clones).
+func (s *policyState) isOfParent(path objectstore.Path) bool {
+	v := s.view()
+	name, ok := metadataName(path)
+	return ok && v.newest != nil && name.Root != v.root &&
+		slices.ContainsFunc(v.newest.ExternalDBs, func(parent slateformat.ExternalDB) bool { return parent.Root() == name.Root })
 }
 
 // checkRoot returns ErrOtherRoot for a metadata object under another root than

@@ -2,7 +2,6 @@ package slatedb
 
 import (
 	"fmt"
-	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -87,17 +86,8 @@ func (s *Selection) Prefixes() []string {
 
 // matches reports whether a pattern selects the database at root.
 func (s *Selection) matches(root objectstore.Path) bool {
-	name := string(decodePath(root))
+	name := string(slateformat.Decode(root))
 	return slices.ContainsFunc(s.Roots, func(pattern string) bool {
 		return IsPattern(pattern) && (doublestar.MatchUnvalidated(pattern, name) || doublestar.MatchUnvalidated(pattern, string(root)))
 	})
-}
-
-// decodePath is the inverse of encodePath. It returns other paths as they are.
-func decodePath(path objectstore.Path) objectstore.Path {
-	text, err := url.PathUnescape(string(path))
-	if err != nil {
-		return path
-	}
-	return objectstore.Path(text)
 }

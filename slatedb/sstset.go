@@ -4,12 +4,8 @@ import (
 	"cmp"
 	"encoding/binary"
 	"slices"
-	"sync"
 
 	"github.com/oklog/ulid/v2"
-
-	"github.com/stardustdb/stardust/internal/slatedb/slateformat"
-	"github.com/stardustdb/stardust/objectstore"
 )
 
 // sstRef is an SST in little memory: a policy has one for every SST of every
@@ -39,62 +35,6 @@ func compareRefs(a, b sstRef) int {
 	default:
 		return cmp.Compare(a.owner, b.owner)
 	}
-}
-
-// owners numbers the roots of databases. Numbers are never reused: a database
-// is a clone of few others.
-type owners struct {
-	mu      sync.Mutex
-	roots   []objectstore.Path
-	numbers map[objectstore.Path]int32
-}
-
-// number returns the number of a root, a new one if need be.
-func (o *owners) number(root objectstore.Path) int32 {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	n, ok := o.numbers[root]
-	if !ok {
-		if o.numbers == nil {
-			o.numbers = make(map[objectstore.Path]int32)
-		}
-		n = int32(len(o.roots))
-		o.roots = append(o.roots, root)
-		o.numbers[root] = n
-	}
-	return n
-}
-
-// find returns the number of a root, if it has one.
-func (o *owners) find(root objectstore.Path) (int32, bool) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	n, ok := o.numbers[root]
-	return n, ok
-}
-
-// all returns the roots that have a number, in the order of their numbers. The caller must not change them.
-func (o *owners) all() []objectstore.Path {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.roots // elements once written do not change
-}
-
-// paths returns the paths of the SSTs of the set, with one allocation for each.
-func (o *owners) paths(set sstSet) []objectstore.Path {
-	roots := o.all()
-	paths := make([]objectstore.Path, len(set))
-	var buf []byte
-	for i, ref := range set {
-		buf = append(buf[:0], slateformat.InRoot(roots[ref.owner], "")...)
-		buf = append(buf, slateformat.KindCompacted.Folder()...)
-		buf = append(buf, '/')
-		text, id := [ulid.EncodedSize]byte{}, ref.id()
-		_ = id.MarshalTextTo(text[:]) // fails only for another size
-		buf = append(append(buf, text[:]...), slateformat.KindCompacted.Suffix()...)
-		paths[i] = objectstore.Path(buf)
-	}
-	return paths
 }
 
 // sstSet is a set of SSTs, ascending. It is immutable once made.
@@ -138,6 +78,21 @@ type retainedSet []sstSet
 
 func (r retainedSet) has(ref sstRef) bool {
 	return slices.ContainsFunc(r, func(s sstSet) bool { return s.has(ref) })
+}
+
+// newest returns up to count SSTs of an owner, the newest first. They are from the first set that has any.
+func (r retainedSet) newest(owner int32, count int) (ids []ulid.ULID) {
+	for _, s := range r {
+		for i := len(s) - 1; i >= 0 && len(ids) < count; i-- {
+			if s[i].owner == owner {
+				ids = append(ids, s[i].id())
+			}
+		}
+		if len(ids) > 0 {
+			break
+		}
+	}
+	return ids
 }
 
 // without returns the elements of set that are not in r.

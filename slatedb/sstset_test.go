@@ -85,12 +85,12 @@ func TestPathsOfSetsAreThoseOfTheirSSTs(t *testing.T) {
 	var o owners
 	id := ulid.MustParse("01M8TRA0DD5VQHK85KPG14R4CH")
 	for _, root := range []objectstore.Path{"", "db", "a/b", "db"} {
-		ref := newSSTRef(o.number(root), id)
+		ref := newSSTRef(o.of(root).number, id)
 		if got := o.paths(sstSet{ref}); ref.id() != id || len(got) != 1 || got[0] != slateformat.SSTPath(root, id) {
 			t.Errorf("%q has %q", root, got)
 		}
 	}
-	if len(o.roots) != 3 {
-		t.Errorf("%d owners, want 3", len(o.roots))
+	if len(o.all()) != 3 {
+		t.Errorf("%d owners, want 3", len(o.all()))
 	}
 }

@@ -186,7 +186,7 @@ func (s *service) checkCommands(clone *tenant) {
 	for _, t := range s.tenants {
 		m := s.manifest(objectstore.Path(t.root))
 		for _, id := range m.SSTs() {
-			path := m.Resolver(objectstore.Path(t.root)).SSTPath(id)
+			path := slateformat.SSTPath(m.Resolver(objectstore.Path(t.root)).Root(id), id)
 			needed[path] = true
 			name, _ := slateformat.ParseName(path)
 			if t == clone && string(name.Root) == clone.root {

@@ -39,7 +39,7 @@ type tenantSST struct {
 func (x tenantSST) id() ulid.ULID { return ulid.ULID{1, 15: x.number} }
 
 func (x tenantSST) path() objectstore.Path {
-	return slateformat.SSTPath(slateformat.SSTRoot(x.root), x.id())
+	return slateformat.SSTPath(x.root, x.id())
 }
 
 // firstSSTs returns the SSTs 1 to count of a database.

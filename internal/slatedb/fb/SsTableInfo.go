@@ -174,7 +174,7 @@ func (rcv *SsTableInfo) MutateLastEntry(j int, n byte) bool {
 }
 
 func SsTableInfoStart(builder *flatbuffers.Builder) {
-	builder.StartObject(11)
+	builder.StartObject(13)
 }
 func SsTableInfoAddFirstEntry(builder *flatbuffers.Builder, firstEntry flatbuffers.UOffsetT) {
 	builder.PrependUOffsetTSlot(0, flatbuffers.UOffsetT(firstEntry), 0)

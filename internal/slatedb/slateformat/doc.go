@@ -5,7 +5,7 @@
 //     may borrow SSTs from an [ExternalDB].
 //   - A [Compactions] object lists compaction jobs and what they have written.
 //   - A [Name] is the path of an object, taken apart; a [Resolver] finds the
-//     path of an SST.
+//     owner of an SST, and a [Locator] its path.
 //
 // Objects are decoded by [DecodeManifest] and [DecodeCompactions], which accept
 // hostile bytes, from a schema of the fields that this package uses. The code

@@ -65,8 +65,8 @@ func (k Kind) String() string {
 
 // Name is the path of an object of a database, taken apart.
 type Name struct {
-	// Root is the database's root, or for an SST its [SSTRoot]. It is empty when the
-	// database fills the whole store.
+	// Root is the database's root, or for an SST its SST root (see [SSTRoots]). It is empty
+	// when the database fills the whole store.
 	Root objectstore.Path
 	Kind Kind
 	// Number is the number of a manifest, compactions or WAL object.
@@ -151,13 +151,13 @@ func CompactionsPath(root objectstore.Path, id uint64) objectstore.Path {
 	return Name{Root: root, Kind: KindCompactions, Number: id}.Path()
 }
 
-// SSTPath is the path of a compacted SST under an [SSTRoot]. Use a
-// [Resolver] for the SSTs of a manifest, which may be another database's.
+// SSTPath is the path of a compacted SST under one of the [SSTRoots]. Use a
+// [Locator] for the SSTs of a manifest, which may be another database's.
 func SSTPath(root objectstore.Path, id ulid.ULID) objectstore.Path {
 	return Name{Root: root, Kind: KindCompacted, SST: id}.Path()
 }
 
-// WALPath is the path of a WAL SST under an [SSTRoot].
+// WALPath is the path of a WAL SST under one of the [SSTRoots].
 func WALPath(root objectstore.Path, id uint64) objectstore.Path {
 	return Name{Root: root, Kind: KindWAL, Number: id}.Path()
 }

@@ -61,8 +61,8 @@ type Segment struct {
 
 // ExternalDB is another database, some of whose SSTs a clone reads in place.
 type ExternalDB struct {
-	// Path is the other database's root, as the manifest spells it. Use a
-	// [Resolver] to find the SSTs.
+	// Path is the other database's root, as the manifest spells it. Use
+	// [ExternalDB.Root] to make a path of it.
 	Path               string
 	SourceCheckpointID uuid.UUID
 	// FinalCheckpointID is the clone's checkpoint in the other database. It is

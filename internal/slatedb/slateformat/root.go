@@ -9,12 +9,10 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// A database's path has up to three spellings, since SlateDB percent-encodes some of its bytes
-// once for manifests, and twice for SSTs:
+// SlateDB percent-encodes some bytes of a database's path, so the path has two spellings:
 //
-//	name      bücher           what the program gives SlateDB
-//	root      b%C3%BCcher      has manifest/, compactions/ and gc/
-//	SST root  b%25C3%25BCcher  has compacted/ and wal/
+//	name  bücher       what the program gives SlateDB
+//	root  b%C3%BCcher  has manifest/, compactions/ and gc/
 //
 // A Rust program can also give the root itself, as a parsed path. So a text that a person gives
 // may be a name or a root, and only a manifest shows which.
@@ -22,10 +20,6 @@ import (
 // RootOf returns the root of the database that a program opens under a name. The two differ if the
 // name has a byte that SlateDB percent-encodes, such as those of "ü", "~", "[" or "%".
 func RootOf(name string) objectstore.Path { return encodePath(name) }
-
-// SSTRoot returns the path under which the database at root has its SSTs, those of the WAL too. It
-// differs from a root that has a byte which SlateDB percent-encodes.
-func SSTRoot(root objectstore.Path) objectstore.Path { return encodePath(string(root)) }
 
 // FindRoot returns the root of a database, given the name that its program uses or the root itself.
 // It lists manifests only if the two could differ, and then returns [ErrNoDatabase] if there are

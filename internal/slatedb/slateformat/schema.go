@@ -77,7 +77,8 @@ func infoSchema() *fbverify.Table {
 		scalar(3, "filter_offset", 8), scalar(4, "filter_len", 8),
 		scalar(5, "compression_format", 1), scalar(6, "sst_type", 1),
 		vector(7, "last_entry", 1),
-		scalar(8, "stats_offset", 8), scalar(9, "stats_len", 8), scalar(10, "filter_format", 1))
+		scalar(8, "stats_offset", 8), scalar(9, "stats_len", 8), scalar(10, "filter_format", 1),
+		scalar(11, "writer_epoch", 8), scalar(12, "compactor_epoch", 8))
 }
 
 // indexSchema describes the index within an SST, as far as inspect.go reads it.

@@ -61,8 +61,13 @@ func Usage(ctx context.Context, store objectstore.Store, root objectstore.Path, 
 	if err != nil {
 		return nil, err
 	}
-	u := usage{report: &UsageReport{ManifestID: m.ID, Missing: []objectstore.Path{}}, needed: map[objectstore.Path]*Amount{}}
-	u.need(m, root, &u.report.Live)
+	u := usage{
+		report:  &UsageReport{ManifestID: m.ID, Missing: []objectstore.Path{}},
+		locator: NewLocator(store), needed: map[objectstore.Path]*Amount{},
+	}
+	if err := u.need(ctx, m, root, &u.report.Live); err != nil {
+		return nil, err
+	}
 	for _, c := range m.ActiveCheckpoints(now) {
 		retained, err := ReadManifest(ctx, store, root, c.ManifestID)
 		switch {
@@ -71,43 +76,45 @@ func Usage(ctx context.Context, store objectstore.Store, root objectstore.Path, 
 		case err != nil:
 			return nil, err
 		}
-		u.need(retained, root, &u.report.Retained)
+		if err := u.need(ctx, retained, root, &u.report.Retained); err != nil {
+			return nil, err
+		}
 	}
 	if compactions != nil {
 		for _, id := range compactions.ActiveOutputs() {
 			u.inFlight = append(u.inFlight, id)
 		}
 	}
-	return u.report, u.list(ctx, store, SSTRoot(root))
+	return u.report, u.list(ctx, store, u.locator.candidates(root))
 }
 
 // usage is a report in the making.
 type usage struct {
-	report *UsageReport
+	report  *UsageReport
+	locator *Locator
 	// needed has the path of every SST that is needed, until it was found, and
 	// where it counts.
 	needed   map[objectstore.Path]*Amount
-	external []objectstore.Path // the roots of other databases
+	external []objectstore.Path // the SST roots of other databases
 	inFlight []ulid.ULID
 }
 
 // need counts the SSTs of a manifest in the given class, unless they are
 // counted already.
-func (u *usage) need(m *Manifest, root objectstore.Path, class *Amount) {
+func (u *usage) need(ctx context.Context, m *Manifest, root objectstore.Path, class *Amount) error {
+	paths, err := u.locator.SSTPaths(ctx, m, root)
 	resolver := m.Resolver(root)
-	for view := range m.AllSSTViews() {
-		owner := resolver.Root(view.SST.ID)
-		path := SSTPath(owner, view.SST.ID)
-		if u.needed[path] != nil {
-			continue
-		}
-		if owner == resolver.DatabaseRoot {
+	for id, path := range paths {
+		switch owner := resolver.Root(id); {
+		case u.needed[path] != nil:
+		case owner == root:
 			u.needed[path] = class
-			continue
+		default:
+			u.needed[path] = &u.report.External
+			u.addExternal(u.locator.candidates(owner)[0])
 		}
-		u.needed[path] = &u.report.External
-		u.addExternal(owner)
 	}
+	return err
 }
 
 func (u *usage) addExternal(root objectstore.Path) {
@@ -116,13 +123,15 @@ func (u *usage) addExternal(root objectstore.Path) {
 	}
 }
 
-// list finds the sizes. root is the database's SST root.
-func (u *usage) list(ctx context.Context, store objectstore.Store, root objectstore.Path) error {
+// list finds the sizes. own has the database's SST root, or both that it may have.
+func (u *usage) list(ctx context.Context, store objectstore.Store, own []objectstore.Path) error {
 	inFlight := make(map[objectstore.Path]bool, len(u.inFlight))
-	for _, id := range u.inFlight {
-		inFlight[SSTPath(root, id)] = true
+	for _, sstRoot := range own {
+		for _, id := range u.inFlight {
+			inFlight[SSTPath(sstRoot, id)] = true
+		}
 	}
-	for _, owner := range append([]objectstore.Path{root}, u.external...) {
+	for i, owner := range slices.Concat(own, u.external) {
 		prefix := string(InRoot(owner, KindCompacted.Folder()+"/"))
 		for meta, err := range store.List(ctx, &objectstore.ListOptions{Prefix: prefix}) {
 			if err != nil {
@@ -133,7 +142,7 @@ func (u *usage) list(ctx context.Context, store objectstore.Store, root objectst
 			switch {
 			case class != nil:
 				class.add(meta.Size)
-			case owner != root:
+			case i >= len(own):
 				// These belong to another database.
 			case inFlight[meta.Path]:
 				u.report.InFlight.add(meta.Size)

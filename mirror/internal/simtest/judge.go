@@ -90,6 +90,7 @@ func (s *simulation) complainOwn(l *life, o *op, err error) string {
 // cause checks that there was a reason for an error.
 func (s *simulation) cause(l *life, o *op, err error) string {
 	var local *mirror.Local
+	var policy *mirror.PolicyError
 	switch {
 	case errors.Is(err, objectstore.ErrClosed):
 		if !l.closing {
@@ -105,6 +106,11 @@ func (s *simulation) cause(l *life, o *op, err error) string {
 		if !o.refused {
 			return "the policy has not refused"
 		}
+	case errors.As(err, &policy) && errors.Is(policy.Source, objectstore.ErrNotFound):
+		if errors.Is(err, objectstore.ErrNotFound) {
+			return "the policy's failure makes the object look missing"
+		}
+		return s.causeNotFound(o)
 	case errors.Is(err, objectstore.ErrNotFound):
 		return s.causeNotFound(o)
 	case errors.Is(err, objectstore.ErrAlreadyExists):

@@ -88,13 +88,13 @@ func parseRoot(text string) (objectstore.Path, error) {
 }
 
 // withManifest calls fn with the manifest that the flags choose.
-func (f *slateFlags) withManifest(ctx context.Context, e *cli.Env, url string, fn func(objectstore.Path, *slateformat.Manifest) error) error {
+func (f *slateFlags) withManifest(ctx context.Context, e *cli.Env, url string, fn func(*slateformat.Manifest) error) error {
 	return f.withDatabase(ctx, e, url, func(store objectstore.Store, root objectstore.Path) error {
 		m, err := readManifest(ctx, store, root, f.id)
 		if err != nil {
 			return err
 		}
-		return fn(root, m)
+		return fn(m)
 	})
 }
 
@@ -126,7 +126,7 @@ type slateLocation struct {
 }
 
 // locateSlateDB divides the URL of a database into a store and a name. The name is empty, unless the
-// URL has a part that SlateDB encodes: then the SSTs lie beside that part, and not below it.
+// URL has a part that SlateDB encodes: then the SSTs may lie beside that part, and not below it.
 func locateSlateDB(ctx context.Context, e *cli.Env, rawURL string) slateLocation {
 	whole := slateLocation{url: rawURL}
 	divisions := divideAtEncodedParts(rawURL)
@@ -169,14 +169,8 @@ func (at slateLocation) hasSSTs(ctx context.Context, e *cli.Env) (found bool) {
 		if err != nil {
 			return err
 		}
-		for _, kind := range []slateformat.Kind{slateformat.KindCompacted, slateformat.KindWAL} {
-			folder := slateformat.Name{Root: slateformat.SSTRoot(root), Kind: kind}.Path().Parent()
-			for _, err := range store.List(ctx, &objectstore.ListOptions{Prefix: folder + "/"}) {
-				found = err == nil
-				return err
-			}
-		}
-		return nil
+		found, err = slateformat.HasSSTs(ctx, store, root)
+		return err
 	})
 	return found
 }
@@ -190,7 +184,7 @@ func newSlateDBManifestCommand(e *cli.Env) *cobra.Command {
   stardust slatedb manifest s3://bucket/db --id 42 --json`,
 		Args: cli.RequireArguments(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return f.withManifest(cmd.Context(), e, args[0], func(_ objectstore.Path, m *slateformat.Manifest) error {
+			return f.withManifest(cmd.Context(), e, args[0], func(m *slateformat.Manifest) error {
 				if f.json {
 					return e.PrintJSON(m.View())
 				}
@@ -229,10 +223,17 @@ func newSlateDBSSTsCommand(e *cli.Env) *cobra.Command {
 		Example: `  stardust slatedb ssts s3://bucket/db`,
 		Args:    cli.RequireArguments(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return f.withManifest(cmd.Context(), e, args[0], func(root objectstore.Path, m *slateformat.Manifest) error {
-				resolver := m.Resolver(root)
+			return f.withDatabase(cmd.Context(), e, args[0], func(store objectstore.Store, root objectstore.Path) error {
+				m, err := readManifest(cmd.Context(), store, root, f.id)
+				if err != nil {
+					return err
+				}
+				paths, err := slateformat.NewLocator(store).SSTPaths(cmd.Context(), m, root)
+				if err != nil {
+					return err
+				}
 				for _, id := range m.SSTs() {
-					path := resolver.SSTPath(id).String()
+					path := paths[id].String()
 					if !f.json {
 						e.Println(e.Name(path))
 					} else if err := e.PrintJSON(sstLine{id, path}); err != nil {
@@ -261,7 +262,7 @@ func newSlateDBCheckpointsCommand(e *cli.Env) *cobra.Command {
 		Example: `  stardust slatedb checkpoints s3://bucket/db`,
 		Args:    cli.RequireArguments(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return f.withManifest(cmd.Context(), e, args[0], func(_ objectstore.Path, m *slateformat.Manifest) error {
+			return f.withManifest(cmd.Context(), e, args[0], func(m *slateformat.Manifest) error {
 				view := m.View()
 				if !f.json {
 					printCheckpoints(e, view.Checkpoints)
