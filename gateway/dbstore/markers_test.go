@@ -29,24 +29,63 @@ func TestEveryDeleteTakesEveryCondition(t *testing.T) {
 			{"X-Amz-If-Match-Size", "Size", "Content-Length", "9"},
 			{"X-Amz-If-Match-Last-Modified-Time", "LastModifiedTime", "Last-Modified", "Thu, 01 Jan 2015 00:00:00 GMT"},
 		} {
-			key := fmt.Sprint("key", i)
-			q.want(204, "DELETE", key, "", c.header, c.wrong)
+			key, missing, overMarker := fmt.Sprint("key", i), 204, overMarker
+			if c.header == "If-Match" {
+				missing, overMarker = 404, 404
+			}
+			q.want(missing, "DELETE", key, "", c.header, c.wrong)
 			id := q.want(200, "PUT", key, "x").version()
 			right := q.want(200, "HEAD", key, "").Get(c.of)
-			for _, version := range []string{"", id} {
-				q.want(412, "DELETE", key+"?versionId="+version, "", c.header, c.wrong)
-				many := fmt.Sprintf("<Delete><Object><Key>%s</Key><VersionId>%s</VersionId><%s>%s</%[3]s></Object></Delete>", key, version, c.element, c.wrong)
+			for query, element := range map[string]string{"": "", "?versionId=" + id: "<VersionId>" + id + "</VersionId>"} {
+				q.want(412, "DELETE", key+query, "", c.header, c.wrong)
+				many := fmt.Sprintf("<Delete><Object><Key>%s</Key>%s<%s>%s</%[3]s></Object></Delete>", key, element, c.element, c.wrong)
 				same(t, many, q.want(200, "POST", "?delete", many).all("Code"), "PreconditionFailed")
 			}
 			q.want(204, "DELETE", key, "", c.header, right)
 			q.want(404, "HEAD", key, "")
-			q.want(overMarker, "DELETE", key, "", c.header, c.wrong)
-			q.want(204, "DELETE", key, "", "If-Match", "*")
+			q.want(overMarker, "DELETE", key, "", c.header, right)
+			q.want(404, "DELETE", key, "", "If-Match", "*")
+			many := "<Delete><Object><Key>" + key + "</Key><ETag>*</ETag></Object></Delete>"
+			same(t, many, q.want(200, "POST", "?delete", many).all("Code"), "NoSuchKey")
 			q.want(204, "DELETE", key+"?versionId="+id, "", c.header, right)
 			q.want(404, "HEAD", key+"?versionId="+id, "")
-			q.want(204, "DELETE", key+"?versionId="+id, "", c.header, c.wrong)
+			q.want(missing, "DELETE", key+"?versionId="+id, "", c.header, right)
 		}
 	}
+}
+
+func TestAnEmptyVersionOrConditionIsRefusedAndChangesNothing(t *testing.T) {
+	q := newRequests(t)
+	id := q.want(200, "PUT", "key", "x").version()
+	upload := "key?uploadId=" + q.want(200, "POST", "key?uploads", "").all("UploadId")
+	const source, tags = "X-Amz-Copy-Source", "<Tagging><TagSet/></Tagging>"
+	for _, request := range [][]string{
+		{"DELETE", "key?versionId=", ""},
+		{"DELETE", "key?versionId", ""},
+		{"GET", "key?versionId=", ""},
+		{"HEAD", "key?versionId=", ""},
+		{"GET", "key?attributes&versionId=", "", "X-Amz-Object-Attributes", "ETag"},
+		{"PUT", "key?tagging&versionId=", tags},
+		{"DELETE", "key?tagging&versionId=", ""},
+		{"PUT", "copy", "", source, "data/key?versionId="},
+		{"PUT", "copy", "", source, "data/key", source + "-If-Match", ""},
+		{"PUT", "copy", "", source, "data/key", source + "-If-Unmodified-Since", ""},
+		{"PUT", upload + "&partNumber=1", "", source, "data/key", source + "-Range", ""},
+		{"PUT", "key", "y", "If-Match", ""},
+		{"DELETE", "key", "", "If-Match", ""},
+		{"DELETE", "key", "", "X-Amz-If-Match-Size", ""},
+		{"DELETE", "key", "", "X-Amz-If-Match-Last-Modified-Time", ""},
+		{"DELETE", "key", "", "X-Amz-Expected-Bucket-Owner", ""},
+		{"DELETE", upload, "", "X-Amz-If-Match-Initiated-Time", ""},
+	} {
+		q.want(400, request[0], request[1], request[2], request[3:]...)
+	}
+	for _, element := range []string{"VersionId", "ETag", "Size", "LastModifiedTime"} {
+		many := "<Delete><Object><Key>key</Key><" + element + "/></Object></Delete>"
+		same(t, many, q.want(200, "POST", "?delete", many).all("Code"), "InvalidArgument")
+	}
+	same(t, "the versions", q.want(200, "GET", "?versions", "").all("VersionId"), id)
+	q.want(204, "DELETE", upload, "")
 }
 
 func TestVersionsAreDeletedPageByPageOrAllAtOnce(t *testing.T) {

@@ -27,7 +27,7 @@ type copySource struct {
 
 // parseCopySource parses "[/]bucket/key[?versionId=id]", percent-encoded once.
 func parseCopySource(header string) (copySource, error) {
-	raw, version, _ := strings.Cut(header, "?versionId=")
+	raw, version, namesVersion := strings.Cut(header, "?versionId=")
 	raw = strings.TrimPrefix(raw, "/")
 	path, err := url.PathUnescape(raw)
 	if err != nil {
@@ -39,6 +39,8 @@ func parseCopySource(header string) (copySource, error) {
 		return copySource{}, s3err.CopySourceBucket.New().Argument("x-amz-copy-source", header)
 	case key == "":
 		return copySource{}, s3err.CopySourceIncomplete.New().Argument("x-amz-copy-source", key)
+	case namesVersion && version == "":
+		return copySource{}, s3err.VersionEmpty.New().Argument("x-amz-copy-source", header)
 	}
 	if version == "null" {
 		version = ""

@@ -27,7 +27,7 @@ const deleteMemoryFactor = 8
 // deleteOps serves DeleteObject and DeleteObjects.
 type deleteOps struct{ *exchange }
 
-// deleteObject serves DeleteObject. Deleting a missing object succeeds.
+// deleteObject serves DeleteObject. Deleting a missing object succeeds, except with If-Match.
 func (x deleteOps) deleteObject() error {
 	condition, err := parseDeleteCondition(x.r.Header.Get("If-Match"), x.header("X-Amz-If-Match-Last-Modified-Time"), x.header("X-Amz-If-Match-Size"))
 	if err != nil {
@@ -78,7 +78,7 @@ func (x deleteOps) deleteObjects() error {
 		if count++; count > maxDeletes {
 			return errors.New("more than 1000 keys")
 		}
-		var object struct{ Key, VersionId, ETag, LastModifiedTime, Size string }
+		var object deletedObject
 		if err := c.decode(&object); err != nil {
 			return err
 		}
@@ -89,11 +89,14 @@ func (x deleteOps) deleteObjects() error {
 		if err == nil {
 			err = x.checkAccess(x.bucketName, object.Key, true)
 		}
+		if err == nil {
+			err = object.refuseEmptyRestrictions()
+		}
 		var condition deleteCondition
 		if err == nil {
-			condition, err = parseDeleteCondition(object.ETag, strings.TrimSpace(object.LastModifiedTime), strings.TrimSpace(object.Size))
+			condition, err = parseDeleteCondition(trimmed(object.ETag), trimmed(object.LastModifiedTime), trimmed(object.Size))
 		}
-		id, named := strings.TrimSpace(object.VersionId), false
+		id, named := trimmed(object.VersionID), false
 		if err == nil {
 			named, err = x.namesVersion(id)
 		}
@@ -153,6 +156,33 @@ func (x deleteOps) deleteObjects() error {
 	return x.writeDocument(http.StatusOK, d)
 }
 
+// deletedObject is an Object of a DeleteObjects. An element that is absent is nil.
+type deletedObject struct {
+	Key                          string
+	VersionID                    *string `xml:"VersionId"`
+	ETag, LastModifiedTime, Size *string
+}
+
+// refuseEmptyRestrictions is request.refuseEmptyRestrictions for one Object.
+func (o *deletedObject) refuseEmptyRestrictions() error {
+	isEmpty := func(element *string) bool { return element != nil && trimmed(element) == "" }
+	switch {
+	case isEmpty(o.VersionID):
+		return s3err.VersionEmpty.New()
+	case isEmpty(o.ETag), isEmpty(o.LastModifiedTime), isEmpty(o.Size):
+		return s3err.ConditionEmpty.New("ETag, LastModifiedTime or Size")
+	}
+	return nil
+}
+
+// trimmed returns the text of an element without the white space around it, or "" if the element is absent.
+func trimmed(element *string) string {
+	if element == nil {
+		return ""
+	}
+	return strings.TrimSpace(*element)
+}
+
 func deleteError(key string, failure *Failure) document.DeleteError {
 	return document.DeleteError{Key: key, Code: failure.Code(), Message: failure.Message}
 }
@@ -170,7 +200,7 @@ func (c deleteCondition) isEmpty() bool { return c.etag == "" && c.modified == n
 // holds reports whether a version is as the condition asks. A delete marker has nothing to compare.
 func (c deleteCondition) holds(v objectstore.ObjectVersion) bool {
 	if v.DeleteMarker {
-		return c.isEmpty() || c == deleteCondition{etag: "*"}
+		return c.isEmpty()
 	}
 	return (c.size == nil || v.Size == *c.size) &&
 		(c.modified == nil || v.LastModified.Unix() == c.modified.Unix()) &&
@@ -241,15 +271,15 @@ func (x deleteOps) checkCondition(path objectstore.Path, c deleteCondition) (eta
 	return result.Meta.ETag, nil
 }
 
-// answerMissing answers a conditional delete of a missing object. It succeeds, so that it can be
-// repeated, unless versioning was enabled and a delete marker fails the condition. Other Stores
-// may stand for a bucket elsewhere, whose answer to If-Match is passed on.
+// answerMissing answers a conditional delete of a missing object. If-Match fails, so that only one of two clients
+// can claim an object by deleting it. A condition on the size or time lets the delete be repeated, unless versioning
+// was enabled and a delete marker fails the condition.
 func (x deleteOps) answerMissing(path objectstore.Path, c deleteCondition, notFound error) error {
-	store, ok := x.bucket.store.(s3store.MarkerStore)
-	if !ok && c.etag != "" {
+	if c.etag != "" {
 		return notFound
 	}
-	if !ok || c.holds(objectstore.ObjectVersion{DeleteMarker: true}) {
+	store, ok := x.bucket.store.(s3store.MarkerStore)
+	if !ok {
 		return nil
 	}
 	if enabled, err := store.VersioningEnabled(x.r.Context()); err != nil || !enabled {
@@ -381,7 +411,7 @@ func (x deleteOps) deleteVersion(id string, condition deleteCondition) error {
 
 // deleteVersions deletes the versions that a request names, once namesVersion has accepted them. A
 // version never changes, so its condition can be checked beforehand. A version that is gone already
-// meets any condition.
+// meets any condition but one on its ETag.
 func (x deleteOps) deleteVersions(named map[objectstore.Path][]namedVersion) (deleted []document.Deleted, failures []failedVersion) {
 	store, ok := x.bucket.store.(objectstore.VersionDeleter)
 	if !ok || len(named) == 0 {
@@ -396,6 +426,9 @@ func (x deleteOps) deleteVersions(named map[objectstore.Path][]namedVersion) (de
 			switch {
 			case err != nil:
 				failures = append(failures, failedVersion{path, n.id, err})
+				continue
+			case at < 0 && n.condition.etag != "":
+				failures = append(failures, failedVersion{path, n.id, s3err.NoSuchVersion.New()})
 				continue
 			case at >= 0 && !n.condition.holds(all[at]):
 				failures = append(failures, failedVersion{path, n.id, s3err.PreconditionFailed.New()})

@@ -92,6 +92,9 @@ func (x *exchange) serve() error {
 	if forward != nil {
 		return forward()
 	}
+	if err := x.refuseEmptyRestrictions(); err != nil {
+		return err
+	}
 	if x.key != "" {
 		if err := x.refuseUnsafeHeaders(); err != nil {
 			return err

@@ -528,12 +528,6 @@ type deleteObjectsBody struct {
 	Quiet   bool `xml:",omitempty"`
 }
 
-type deletedObject struct {
-	Key                          string
-	VersionID                    string `xml:"VersionId,omitempty"`
-	ETag, LastModifiedTime, Size string `xml:",omitempty"`
-}
-
 // deleteMany forwards a DeleteObjects. Its body is written anew, so that the bucket cannot read
 // other keys in it than were read here.
 func (x forwardOps) deleteMany() error {
@@ -558,7 +552,7 @@ func (x forwardOps) deleteMany() error {
 	ctx := clock.WithSharedWait(x.context())
 	for _, object := range asked.Object {
 		key := strings.TrimPrefix(object.Key, prefix)
-		if err == nil && object.VersionID == "" && answer.Root == "DeleteResult" && !answer.Failed[key] {
+		if err == nil && object.VersionID == nil && answer.Root == "DeleteResult" && !answer.Failed[key] {
 			x.upstream().Deleted(ctx, objectstore.Path(key))
 		} else {
 			x.upstream().Invalidate(ctx, objectstore.Path(key), err)
@@ -598,7 +592,7 @@ func (x forwardOps) readDeleteObjectsBody() (asked deleteObjectsBody, refused []
 		if err == nil {
 			err = x.checkAccess(x.bucketName, object.Key, true)
 		}
-		if err == nil && hasPathTraversal(object.VersionID) {
+		if err == nil && object.VersionID != nil && hasPathTraversal(*object.VersionID) {
 			err = s3err.NoSuchVersion.New()
 		}
 		if err != nil {

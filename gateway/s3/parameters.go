@@ -78,3 +78,24 @@ func selectsNoOperation(parameter string) bool {
 	return isIncidentalParameter(parameter) || name == "cache-control" ||
 		strings.HasPrefix(name, "x-") || strings.HasPrefix(name, "content-") || strings.HasPrefix(name, "response-")
 }
+
+// refuseEmptyRestrictions refuses a request that names a version, or that restricts a change, with an empty value. A
+// script with an unset variable sends that, and would otherwise act on whatever object is there.
+func (q *request) refuseEmptyRestrictions() error {
+	if q.key != "" && q.query.Has("versionId") && q.query.Get("versionId") == "" {
+		return s3err.VersionEmpty.New().Argument("versionId", "")
+	}
+	if q.r.Method == http.MethodGet || q.r.Method == http.MethodHead {
+		return nil
+	}
+	for _, name := range [...]string{
+		"If-Match", "X-Amz-If-Match-Size", "X-Amz-If-Match-Last-Modified-Time", "X-Amz-If-Match-Initiated-Time",
+		"X-Amz-Copy-Source-If-Match", "X-Amz-Copy-Source-If-Unmodified-Since", "X-Amz-Copy-Source-Range",
+		"X-Amz-Expected-Bucket-Owner", "X-Amz-Source-Expected-Bucket-Owner",
+	} {
+		if value, isGiven := q.lookupHeader(name); isGiven && value == "" {
+			return s3err.ConditionEmpty.New(name).Argument(name, "")
+		}
+	}
+	return nil
+}

@@ -160,7 +160,7 @@ func isPlainCondition(header http.Header) bool {
 	if header["If-Modified-Since"] != nil || header["If-Unmodified-Since"] != nil {
 		return false
 	}
-	if match == "" {
+	if header["If-Match"] == nil {
 		return noneMatch == "" || noneMatch == "*"
 	}
 	tags := objectstore.ParseETags(match, false)

@@ -125,6 +125,26 @@ func TestNoForwardedRequestLeavesThePrefix(t *testing.T) {
 	}
 }
 
+// The bucket decides what an empty value means. Without it, the request would be unconditional.
+func TestEmptyVersionsAndConditionsReachTheBucket(t *testing.T) {
+	fake, _, endpoint := beforeFake(t, nil)
+	client := sidecarParty(t, endpoint)
+	const object = "<VersionId></VersionId><ETag></ETag></Object>"
+	client.do("POST", "", "delete", "<Delete><Object><Key>a</Key>"+object+"</Delete>")
+	client.do("DELETE", "k", "versionId=", "")
+	if sent := fake.take(); !strings.Contains(sent, object) || !strings.Contains(sent, "DELETE /bucket/in/k?versionId=") {
+		t.Errorf("the bucket got %q", sent)
+	}
+	for _, method := range []string{"PUT", "DELETE"} {
+		client.do(method, "k", "", "", "If-Match", "")
+		fake.mu.Lock()
+		if !slices.Equal(fake.written["If-Match"], []string{""}) {
+			t.Errorf("%s: the bucket got %q", method, fake.written)
+		}
+		fake.mu.Unlock()
+	}
+}
+
 func TestAListingShowsNothingBeyondThePrefix(t *testing.T) {
 	_, _, endpoint := beforeFake(t, func(w http.ResponseWriter, r *http.Request) {
 		first := "<Contents><Key>in/</Key></Contents>"

@@ -128,6 +128,8 @@ const (
 	NoSuchKey
 	NoSuchVersion
 	VersionInvalid
+	VersionEmpty
+	ConditionEmpty
 	DeleteConditionInvalid
 	KeyTooLong
 	KeyInvalid
@@ -328,6 +330,8 @@ func (r Row) definition() errorDefinition {
 		NoSuchKey:              {"NoSuchKey", http.StatusNotFound, "The specified key does not exist."},
 		NoSuchVersion:          {"NoSuchVersion", http.StatusNotFound, "The specified version does not exist."},
 		VersionInvalid:         {"InvalidArgument", http.StatusBadRequest, "Invalid version id specified"},
+		VersionEmpty:           {"InvalidArgument", http.StatusBadRequest, "Version id cannot be the empty string"},
+		ConditionEmpty:         {"InvalidArgument", http.StatusBadRequest, "The value provided for %s cannot be empty."},
 		DeleteConditionInvalid: {"InvalidArgument", http.StatusBadRequest, "The condition of the deletion is not a time or a number of bytes."},
 		KeyTooLong:             {"KeyTooLongError", http.StatusBadRequest, "Your key is too long"},
 		KeyInvalid:             {"InvalidArgument", http.StatusBadRequest, "The key is not valid UTF-8 without NUL."},
