@@ -429,7 +429,7 @@ func (s *renewable) renew() {
 
 func TestASidecarTakesARenewedCertificate(t *testing.T) {
 	t.Parallel()
-	serveTLS(t, "mirror", "serve", "--upstream", "memory:", "--dir", t.TempDir(), "--policy", "lru", "--limit", "1GiB", "--consistent").renew()
+	serveTLS(t, "mirror", "serve", "--upstream", "memory:", "--dir", t.TempDir(), "--policy", "lru", "--limit", "1GiB").renew()
 }
 
 func TestACertificateAndAKeyAreReplacedUnderUploads(t *testing.T) {

@@ -106,7 +106,7 @@ func TestTheProgramsSidecarObeysItsFlagsForClients(t *testing.T) {
 	need.SlowUnderWine(t)
 	bucket := serveBucket(newProgram(t), "")
 	bucket.want(200, "PUT /data/key", "content")
-	_, c := sidecarOf(bucket, "--consistent --no-outage-fallback --read-only --bucket books --region eu-1 --cors-origin https://own.example")
+	_, c := sidecarOf(bucket, "--read-only --bucket books --region eu-1 --cors-origin https://own.example")
 	c.want(400, "GET /books?list-type=2", "")
 	c.region = "eu-1"
 	c.want(404, "GET /mirror/key", "").has("NoSuchBucket")

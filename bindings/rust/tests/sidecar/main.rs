@@ -372,8 +372,8 @@ async fn an_old_directory_of_the_same_bucket_gets_a_warning() {
 }
 
 #[tokio::test]
-async fn what_is_no_sst_is_confirmed_by_a_consistent_sidecar() {
-    let sidecar = Sidecar::with_flags(&["--consistent"]);
+async fn what_is_no_sst_is_confirmed_by_the_sidecar() {
+    let sidecar = Sidecar::new();
     let store = sidecar.store().await;
     let path = "db/compacted/THISISNOULIDBUTLOOKSLIKEIT.sst";
     store.put(&path.into(), "old".into()).await.unwrap();

@@ -158,24 +158,9 @@ func (f *mirrorFlags) openWith(ctx context.Context, e *cli.Env, policy mirror.Po
 	})
 }
 
-// writeOnceFlags say whether the reads of a mirror may skip their confirmation.
-type writeOnceFlags struct {
-	writeOnce  bool
-	consistent bool // asks for the default
-}
-
-func (f *writeOnceFlags) addFlags(cmd *cobra.Command) {
-	flags := cmd.Flags()
-	flags.BoolVar(&f.writeOnce, "write-once", false, "promise that no other client overwrites or deletes objects, so that copies are read without asking the bucket")
-	flags.BoolVar(&f.consistent, "consistent", false, "have the bucket confirm each copy before it is read, which is the default")
-	flags.Lookup("consistent").Hidden = true
-}
-
-func (f *writeOnceFlags) check() error {
-	if f.consistent && f.writeOnce {
-		return ui.Usagef("--consistent and --write-once exclude each other: leave out both if other clients change objects")
-	}
-	return nil
+// addWriteOnceFlag adds the flag that lets the reads of a mirror skip their confirmation.
+func addWriteOnceFlag(cmd *cobra.Command, writeOnce *bool) {
+	cmd.Flags().BoolVar(writeOnce, "write-once", false, "promise that no other client overwrites or deletes objects, so that copies are read without asking the bucket")
 }
 
 // policyFlags say what a mirror keeps.

@@ -23,7 +23,7 @@ type mirrorMountFlags struct {
 	refresh    time.Duration
 	unchecked  bool
 	allowOther bool
-	promise    writeOnceFlags
+	writeOnce  bool
 }
 
 func newMirrorMountCommand(e *cli.Env) *cobra.Command {
@@ -48,9 +48,6 @@ not valid paths.`,
 			if err := f.policy.check(cmd); err != nil {
 				return err
 			}
-			if err := f.promise.check(); err != nil {
-				return err
-			}
 			if f.refresh < 0 {
 				return ui.Usagef("--refresh %v: it cannot be negative", f.refresh)
 			}
@@ -61,7 +58,7 @@ not valid paths.`,
 	f.addFlags(cmd)
 	f.policy.addFlags(cmd)
 	f.policy.addIdleFlags(cmd)
-	f.promise.addFlags(cmd)
+	addWriteOnceFlag(cmd, &f.writeOnce)
 	flags := cmd.Flags()
 	flags.DurationVar(&f.scan, "scan-interval", 0, "how often to look for objects deleted upstream (0: 10m, negative: never)")
 	flags.DurationVar(&f.refresh, "refresh", storemount.DefaultRefresh, "how long to cache names and sizes")
@@ -91,7 +88,7 @@ func (f *mirrorMountFlags) run(ctx context.Context, e *cli.Env, dir string) erro
 	}
 	options := mirror.Options{
 		RemoteScanInterval: max(f.scan, 0), WithoutRemoteScan: f.scan < 0, Logger: e.ServiceLogger(),
-		WithoutVerification: f.unchecked, WriteOnce: f.promise.writeOnce, Immutable: slateformat.IsImmutable,
+		WithoutVerification: f.unchecked, WriteOnce: f.writeOnce, Immutable: slateformat.IsImmutable,
 		StreamMisses: true, DetachDownloads: true, RecreateDir: true, ScanAcrossFolders: true, Retention: retentionOf(policy),
 		DiskTimeout: sidecar.DefaultDiskTimeout, MaxCopyDelay: sidecar.DefaultCopyDelay, ConfirmRecovered: f.policy.name != "slatedb",
 	}

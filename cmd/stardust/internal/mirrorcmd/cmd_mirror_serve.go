@@ -32,7 +32,7 @@ type serveFlags struct {
 	accessKey string
 	anonymous bool
 	readOnly  bool
-	promise   writeOnceFlags
+	writeOnce bool
 	immutable []string
 	region    string
 	certFile  string
@@ -80,7 +80,7 @@ server finishes active requests and exits.`,
 			if err := f.policy.check(cmd); err != nil {
 				return err
 			}
-			if err := cmp.Or(f.promise.check(), f.checkImmutable()); err != nil {
+			if err := f.checkImmutable(); err != nil {
 				return err
 			}
 			if f.requests < 0 {
@@ -98,7 +98,7 @@ server finishes active requests and exits.`,
 	f.addFlags(cmd)
 	f.policy.addFlags(cmd)
 	f.policy.addIdleFlags(cmd)
-	f.promise.addFlags(cmd)
+	addWriteOnceFlag(cmd, &f.writeOnce)
 	flags := cmd.Flags()
 	flags.StringVar(&f.listen, "listen", "127.0.0.1:9000", "address to listen on; a non-loopback address needs --tls-cert and --tls-key")
 	flags.StringVar(&f.bucket, "bucket", "mirror", "bucket name that clients use")
@@ -106,8 +106,6 @@ server finishes active requests and exits.`,
 	flags.BoolVar(&f.anonymous, "anonymous", false, "also serve unsigned requests; only on loopback addresses")
 	flags.BoolVar(&f.readOnly, "read-only", false, "refuse every request that would change the bucket")
 	flags.StringArrayVar(&f.immutable, "immutable", nil, "keys that match this glob never get other content, and need no confirming; an overwrite is reported; may be repeated")
-	flags.Bool("no-outage-fallback", false, "has no effect: no unconfirmed copy answers in an outage")
-	flags.Lookup("no-outage-fallback").Hidden = true
 	flags.StringVar(&f.region, "region", "us-east-1", "region for S3 signatures")
 	flags.StringArrayVar(&f.origins, "cors-origin", nil, "let web pages from this origin, such as https://example.com, use the bucket with their keys; may be repeated")
 	flags.StringVar(&f.certFile, "tls-cert", "", "TLS certificate chain file")
@@ -202,7 +200,7 @@ func (f *serveFlags) options(e *cli.Env, store objectstore.Store, credentials ma
 		Upstream: store, Dir: f.dir, Bucket: f.bucket,
 		Credentials: credentials, Anonymous: f.anonymous, Region: f.region, CORSOrigins: f.origins,
 		WithoutVerification: f.unchecked, ReadOnly: f.readOnly,
-		Immutable: f.immutable, WriteOnce: f.promise.writeOnce,
+		Immutable: f.immutable, WriteOnce: f.writeOnce,
 		Mirror: mirror.Options{
 			Identity: f.identity, DownloadConcurrency: f.downloads, RemoteScanInterval: max(f.scan, 0), WithoutRemoteScan: f.scan < 0,
 		},
