@@ -16,7 +16,7 @@ import (
 // rustRows is how many rows of 1,000 bytes each database has.
 const rustRows = 250_000
 
-// rustReader is a SlateDB 0.18 that reads in one way, and the directory of its copies.
+// rustReader is a SlateDB 0.19 that reads in one way, and the directory of its copies.
 type rustReader struct {
 	*slatenode.Worker
 	dir          string

@@ -1,4 +1,4 @@
-//! SlateDB 0.18 for the benchmarks. It takes one JSON command a line on standard input, and
+//! SlateDB 0.19 for the benchmarks. It takes one JSON command a line on standard input, and
 //! answers each on standard output. Its endpoint and keys come from the environment.
 
 mod database;
