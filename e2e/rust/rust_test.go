@@ -55,6 +55,7 @@ func TestTheCratePassesClippyAndRustfmt(t *testing.T) {
 	needRust(t)
 	run(t, crate, "cargo", "fmt", "--check")
 	run(t, "../../bench/rust", "cargo", "fmt", "--check")
+	run(t, "../slatedb/worker", "cargo", "fmt", "--check")
 	run(t, crate, "cargo", "clippy", "--locked", "--all-targets", "--", "--deny", "warnings")
 }
 

@@ -1,7 +1,7 @@
 // Package slatenode runs a real SlateDB in another language, for tests and benchmarks.
 //
 // There is one noun: a [Worker] is a process with a SlateDB in it, which does one
-// command at a time. The workers are e2e/slatedb/worker.py and worker.mjs, and bench/rust.
+// command at a time. The workers are e2e/slatedb/worker.py, worker.mjs and worker/, and bench/rust.
 package slatenode
 
 import (
