@@ -440,6 +440,38 @@ func TestAGuardRefusesByDefault(t *testing.T) {
 	}
 }
 
+func TestAnExportRefusesChangesOfAnUnfinishedRunUnlessItsRevisionIsNamed(t *testing.T) {
+	g := newGuarded(t)
+	g.importFile("/data", stardust.ImportOptions{}, "reached/f")
+	finished := g.importFile("/data", stardust.ImportOptions{}, "spared/f").Revision
+	_ = (*core.DB)(g.db).Run(g.Context(), &core.RunOptions{Destinations: []string{"/data"}}, func(ctx context.Context) error {
+		for _, name := range []string{"/data/reached/f", "/data/new"} {
+			_, err := g.db.Tree().WithContext(ctx).Put(name, strings.NewReader("later"), nil)
+			g.check(err)
+		}
+		return errors.New("cut short")
+	})
+	latest, err := g.db.Snapshot()
+	g.check(err)
+	named, err := g.db.AsOf(latest.Revision())
+	g.check(err)
+	for path, isRefused := range map[string]bool{"/": true, "/data": true, "/data/reached": true, "/data/reached/f": true, "/data/spared": false} {
+		to := filepath.Join(t.TempDir(), "out")
+		_, err := latest.Tree().Export(g.Context(), path, to, nil)
+		_, missing := os.Stat(to)
+		errTar := g.db.Tree().ExportTar(g.Context(), path, io.Discard, nil)
+		if status.HasCode(err, stardust.CodeUnfinishedRun) != isRefused || (errTar != nil) != isRefused || (missing != nil) != isRefused {
+			t.Errorf("%s: %v; as an archive: %v; the directory: %v", path, err, errTar, missing)
+		}
+		if isRefused && !strings.HasSuffix(err.Error(), fmt.Sprint("name revision ", finished)) {
+			t.Errorf("%s: %v", path, err)
+		}
+		_, err = named.Tree().Export(g.Context(), path, to, nil)
+		g.check(err)
+		g.check(filepath.WalkDir(to, func(path string, _ fs.DirEntry, _ error) error { return os.Chmod(path, 0o700) })) // for the cleanup
+	}
+}
+
 func TestAnExportRemovesNothingFromItsOwnBucket(t *testing.T) {
 	g := newGuarded(t)
 	g.check(bucketdb.RecordPush(g.db, fileurl.Of(g.local, "").String()))

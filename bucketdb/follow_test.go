@@ -13,12 +13,15 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
+	"github.com/stardustdb/stardust/internal/base/clock"
 	"github.com/stardustdb/stardust/internal/store/storeop"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 	"github.com/stardustdb/stardust/internal/testing/storetest"
@@ -423,81 +426,77 @@ func TestARestoreAfterManyPushesAndAGCTakesFewRequests(t *testing.T) {
 	mustEqual(t, db, openDB(t, path))
 }
 
-var errLastStep = errors.New("the test has no more steps")
-
-// track runs Track, replacing each sleep with a step.
-func track(t *testing.T, db *stardust.DB, store objectstore.Store, options TrackOptions, steps ...func(wait time.Duration)) error {
-	options.Sleep = func(_ context.Context, wait time.Duration) error {
-		if len(steps) == 0 {
-			return errLastStep
-		}
-		steps[0](wait)
-		steps = steps[1:]
-		return nil
+// follow opens a closed replica as a reader that follows a store.
+func follow(t *testing.T, path string, store objectstore.Store) *Replica {
+	t.Helper()
+	from := func(context.Context, *stardust.DB) (objectstore.Store, error) { return store, nil }
+	r, err := OpenReplica(t.Context(), from, ReplicaOptions{
+		Path: path, Cache: Cache{Dir: t.TempDir()}, Follows: true, StaleReads: true, Database: *withObjects(true),
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
-	return Track(t.Context(), db, func(context.Context) (objectstore.Store, error) { return store, nil }, &options)
+	t.Cleanup(func() { _ = r.Close() })
+	return r
 }
 
-func TestATrackedReplicaKeepsUpByReadingAlone(t *testing.T) {
-	db, inner := newDB(t), newStore()
-	var written, changed int64
-	write := func(name string) {
-		written = put(t, db, name, []byte(name)).Revision
+// cloneToPath returns the path of a new replica that nobody has open.
+func cloneToPath(t *testing.T, store objectstore.Store) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "replica")
+	kit.Must(t, errOf(Clone(t.Context(), store, path, nil)))
+	return path
+}
+
+func TestAReaderKeepsUpByReadingAlone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db, inner := newDB(t), newStore()
+		put(t, db, "first", []byte("1"))
 		mustPush(t, db, inner)
-	}
-	write("first")
-	replica := mustClone(t, inner)
-	var down atomic.Bool
-	var requests atomic.Int64
-	store := storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
-		if requests.Add(1); op == storeop.Put || op == storeop.Delete {
-			t.Errorf("%s %s", op, path)
-		}
-		if down.Load() {
-			return storetest.Fault{Before: &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}}
-		}
-		return storetest.Fault{}
-	}})
-	caughtUp := func(wait time.Duration) {
-		if mustEqual(t, db, replica); changed != written || wait != time.Second {
-			t.Errorf("told of revision %d, not %d, and waits %v", changed, written, wait)
-		}
-		requests.Store(0)
-	}
-	problems := 0
-	down.Store(true)
-	err := track(t, replica, store, TrackOptions{Changed: func(r int64) { changed = r }, Problem: func(error) { problems++ }},
-		func(time.Duration) { write("second"); down.Store(false) },
-		caughtUp,
-		func(wait time.Duration) {
-			if requests.Load() != 1 || wait != 2*time.Second {
-				t.Errorf("a look that found nothing took %d requests, and waits %v", requests.Load(), wait)
+		var down atomic.Bool
+		store := storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
+			if op == storeop.Put || op == storeop.Delete {
+				t.Errorf("%s %s", op, path)
 			}
-			write("third")
-			write("fourth")
-		},
-		caughtUp,
-		func(time.Duration) { write("fifth"); down.Store(true) },
-		func(time.Duration) { down.Store(false) },
-		caughtUp)
-	if !errors.Is(err, errLastStep) || problems != 2 {
-		t.Errorf("%v after %d problems", err, problems)
-	}
-	mustBeWhole(t, replica)
+			if down.Load() {
+				return storetest.Fault{Before: &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}}
+			}
+			return storetest.Fault{}
+		}})
+		path := cloneToPath(t, inner)
+		down.Store(true)
+		first := follow(t, path, store)
+		down.Store(false)
+		second := follow(t, path, store)
+		if first.Offline == nil || second.Path == path {
+			t.Errorf("the first has started with %v, and the second reads %s", first.Offline, second.Path)
+		}
+		for _, name := range []string{"second", "third"} {
+			put(t, db, name, []byte(name))
+			mustPush(t, db, inner)
+			kit.Must(t, clock.Sleep(t.Context(), time.Minute))
+			for _, r := range []*Replica{first, second} {
+				if got := content(t, r.DB, name); string(got) != name || r.Stuck() != nil {
+					t.Errorf("%s has %q: %v", r.Path, got, r.Stuck())
+				}
+				if _, err := r.Tree().Mkdir("/mine", nil); err == nil {
+					t.Errorf("%s has taken a write", r.Path)
+				}
+			}
+		}
+	})
 }
 
-func TestTrackingEndsWhenSomebodyWritesToTheReplica(t *testing.T) {
+func TestAReaderWithUnpushedCommitsIsToldToPush(t *testing.T) {
 	db, store := newDB(t), newStore()
 	put(t, db, "first", []byte("1"))
 	mustPush(t, db, store)
-	replica := mustClone(t, store)
-	err := track(t, replica, store, TrackOptions{}, func(time.Duration) {
-		put(t, replica, "mine", []byte("2"))
-		put(t, db, "theirs", []byte("3"))
-		mustPush(t, db, store)
-	}, func(time.Duration) {})
-	if !errors.Is(err, ErrDiverged) || string(content(t, replica, "mine")) != "2" {
+	path := cloneToPath(t, store)
+	replica := openDB(t, path)
+	put(t, replica, "mine", []byte("2"))
+	kit.Must(t, replica.Close())
+	from := func(context.Context, *stardust.DB) (objectstore.Store, error) { return store, nil }
+	if _, err := OpenReplica(t.Context(), from, ReplicaOptions{Path: path, Follows: true, Database: *withObjects(true)}); !errors.Is(err, errUnpushedCommits) {
 		t.Error(err)
 	}
-	mustBeWhole(t, replica)
 }

@@ -360,6 +360,7 @@ func (l *liveUpstream) pollOnce(ctx context.Context) (pollResult, error) {
 		return l.follower.catchUp(limited)
 	})
 	err = withErrorHint(err, pullPermissionsHint)
+	l.lastPollError.Store(new(err))
 	if err == nil {
 		err = l.writeDueBundles(ctx)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/base/clock"
+	"github.com/stardustdb/stardust/internal/db/commit"
 	"github.com/stardustdb/stardust/internal/db/core"
 )
 
@@ -30,6 +31,7 @@ import (
 //   - A holder gives the claim up only after its writes have ended and the bucket has them.
 //   - A holder loses the claim against its will only if it leaves a question unanswered for silenceLimit. It may be cut
 //     off and still write. Those writes are replayed later, since an outage must not stop a lone service.
+//   - A machine that was paused asks the log before its next write, and one that knows itself replaced writes nothing.
 //
 // # Steps
 //
@@ -198,8 +200,15 @@ func (w *claimWatch) run(ctx context.Context) {
 		}
 		w.reportFailure(ctx, w.look(ctx))
 	}
+	woken := make(chan chan struct{})
+	var beating sync.WaitGroup
+	defer beating.Wait()
+	beating.Go(func() { w.beat(ctx, woken) })
 	for polls, hasFailed := 0, false; ; {
+		asked := make(chan struct{})
 		select {
+		case asked = <-woken:
+			w.log.isFresh = false
 		case <-ctx.Done():
 			return
 		case head := <-w.pushed:
@@ -210,11 +219,39 @@ func (w *claimWatch) run(ctx context.Context) {
 			polls++
 		}
 		err := w.look(ctx)
+		close(asked)
 		w.reportFailure(ctx, err)
 		if err != nil && !hasFailed { // a short outage must not use up the time for an answer
 			polls = 0
 		}
 		hasFailed = err != nil
+	}
+}
+
+// beat renews the heartbeat that the service's commits check, until ctx ends. After a pause of this process, it first sends a
+// channel to woken, and waits until that is closed, which says that the log has been asked. An answer is not needed, since
+// a lone service must go on in an outage.
+func (w *claimWatch) beat(ctx context.Context, woken chan<- chan struct{}) {
+	wallClock := func() time.Time {
+		return time.Now().Round(0) //nolint:forbidigo // the monotonic clock stands still while a machine is suspended
+	}
+	file := (*core.DB)(w.db).Replica()
+	last, unpin := wallClock(), file.PinHeartbeat()
+	defer func() { unpin() }()
+	for clock.Sleep(ctx, commit.MaxHeartbeatAge/5) == nil {
+		for limit := commit.MaxHeartbeatAge; wallClock().Sub(last) > limit; limit = silenceLimit { // it may be paused again meanwhile
+			last = wallClock()
+			asked := make(chan struct{})
+			select {
+			case woken <- asked:
+				<-asked
+			case <-ctx.Done():
+				return
+			}
+		}
+		unpinOld := unpin
+		last, unpin = wallClock(), file.PinHeartbeat()
+		unpinOld()
 	}
 }
 

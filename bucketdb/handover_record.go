@@ -14,10 +14,8 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/base/newfile"
 	"github.com/stardustdb/stardust/internal/base/system"
+	"github.com/stardustdb/stardust/internal/storage/container"
 )
-
-// serviceRecordSuffix is added to the name of a database file for its [serviceRecord].
-const serviceRecordSuffix = "-service"
 
 // serviceState is what a machine knows of its own part in a handover. It follows the token in the record.
 type serviceState string
@@ -27,7 +25,7 @@ const (
 	// stateJoining is a new machine that has not started its service yet. Its file may lack the old machine's last writes.
 	stateJoining  serviceState = "joining"
 	stateServing  serviceState = "serving"
-	stateReplaced serviceState = "replaced"
+	stateReplaced serviceState = container.StateReplaced // the file refuses writes
 )
 
 // serviceRecord is a small file which keeps the state of [Replicate] on a database file across restarts. It lies beside that
@@ -44,7 +42,11 @@ type serviceRecord struct {
 
 // loadServiceRecord returns the record of a database file, or a new one that is not saved yet.
 func loadServiceRecord(file string) (*serviceRecord, error) {
-	r := &serviceRecord{path: file + serviceRecordSuffix, token: rand.Text(), state: stateUnsaved}
+	resolved, err := system.Resolve(file)
+	if err != nil {
+		return nil, err
+	}
+	r := &serviceRecord{path: resolved + container.ServiceRecordSuffix, token: rand.Text(), state: stateUnsaved}
 	text, err := os.ReadFile(r.path)
 	if err == nil {
 		token, state, _ := strings.Cut(strings.TrimSpace(string(text)), " ")

@@ -11,9 +11,13 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/base/clock"
+	"github.com/stardustdb/stardust/internal/base/status"
+	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
@@ -252,8 +256,54 @@ func TestAReplacedMachineWritesNothingAndStopsOnceItIsOutdated(t *testing.T) {
 	old.mustRefuse(ErrReplaced)
 	next.do(func() { put(t, next.db, "c", []byte("c")) })
 
+	worker := openDB(t, old.path)
+	_, err = worker.Tree().WriteFile("/late", []byte("late"), nil)
+	mustHaveCode(t, "a write after replicate has exited", err, CodeNotWritten)
+	mustPull(t, worker, store)
+	kit.Must(t, worker.Close())
+
 	kit.Must(t, os.Remove(old.path+"-service"))
 	old.mustServe("a", "b", "c")
+}
+
+func TestAReplacedFileCanBePurgedAndReleased(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "db")
+	db := openDB(t, path)
+	put(t, db, "secret", []byte("secret"))
+	record, err := loadServiceRecord(path)
+	kit.Must(t, errors.Join(err, record.save(stateReplaced)))
+	_, err = db.Tree().WriteFile("/late", nil, nil)
+	if mustHaveCode(t, "a write", err, CodeNotWritten); !strings.Contains(err.Error(), record.path) {
+		t.Errorf("%v does not say how to release the file", err)
+	}
+	kit.Must(t, errOf(db.Erase(t.Context(), "/secret", nil)))
+	kit.Must(t, record.save(stateServing))
+	put(t, db, "late", nil)
+}
+
+func TestAWriteWaitsForThePusherThatWasPaused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db := newDB(t)
+		file := (*core.DB)(db).Replica()
+		defer file.PinHeartbeat()()
+		for _, step := range []struct {
+			name      string
+			onWaking  func()
+			isRefused bool
+		}{
+			{"it stays suspended", func() {}, true},
+			{"it is still the holder", func() { file.PinHeartbeat() }, false},
+			{"it was replaced", func() { file.Fence() }, true},
+		} {
+			kit.Must(t, clock.Sleep(t.Context(), silenceLimit))
+			began := time.Now()
+			time.AfterFunc(time.Second, step.onWaking)
+			_, err := db.Tree().WriteFile("/number", []byte(step.name), nil)
+			if status.HasCode(err, CodeNotWritten) != step.isRefused || time.Since(began) < time.Second {
+				t.Errorf("%s: %v after %v", step.name, err, time.Since(began))
+			}
+		}
+	})
 }
 
 func TestAHandoverWaitsForACommitThatIsUnderWay(t *testing.T) {
@@ -363,15 +413,8 @@ func TestAFileThatNeverHadANodeCountsAsMissing(t *testing.T) {
 
 func TestAReplicaThatStaysOpenGivesUpErasedBytes(t *testing.T) {
 	secret := noise.Bytes(7, 300)
-	for name, follow := range map[string]func(*testing.T, objectstore.Store, string){
-		"a reader": func(t *testing.T, store objectstore.Store, path string) {
-			db := openDB(t, path)
-			var work sync.WaitGroup
-			t.Cleanup(work.Wait)
-			work.Go(func() {
-				_ = Track(t.Context(), db, func(context.Context) (objectstore.Store, error) { return store, nil }, &TrackOptions{Every: time.Millisecond})
-			})
-		},
+	for name, open := range map[string]func(*testing.T, objectstore.Store, string){
+		"a reader": func(t *testing.T, store objectstore.Store, path string) { follow(t, path, store) },
 		"a writer": func(t *testing.T, store objectstore.Store, path string) {
 			db, err := Open(t.Context(), store, path, &LiveOptions{Every: time.Millisecond})
 			kit.Must(t, err)
@@ -385,7 +428,7 @@ func TestAReplicaThatStaysOpenGivesUpErasedBytes(t *testing.T) {
 			mustPush(t, db, store)
 			_, err := Clone(t.Context(), store, path, nil)
 			kit.Must(t, err)
-			follow(t, store, path)
+			open(t, store, path)
 			has := func() bool {
 				file, _ := os.ReadFile(path)
 				log, _ := os.ReadFile(path + "-wal")

@@ -12,6 +12,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/lazy"
 	"github.com/stardustdb/stardust/internal/base/clock"
+	"github.com/stardustdb/stardust/internal/base/silence"
 	"github.com/stardustdb/stardust/internal/base/system"
 	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/storage/container"
@@ -25,9 +26,6 @@ import (
 // the file at any time loses no data.
 
 const (
-	// liveRequestTimeout is how long a call waits for a bucket that does not answer. It is short, since web servers
-	// kill a worker after 30 seconds.
-	liveRequestTimeout = 10 * time.Second
 	// liveFirstGCDelay delays the first GC, so that the early reads of a new machine get the bandwidth.
 	liveFirstGCDelay = time.Minute
 	// liveLockTimeout is the least time to wait for the file's lock. Guests hold that lock briefly to see whether
@@ -95,7 +93,7 @@ func (h *liveReplication) attach(ctx context.Context) error {
 	}
 	follow := &h.options.Follow
 	options := (&LiveOptions{
-		URL: follow.Place, Keep: h.wantedKeepSetting(kept), Every: follow.Every, Timeout: liveRequestTimeout,
+		URL: follow.Place, Keep: h.wantedKeepSetting(kept), Every: follow.Every, Timeout: silence.RequestLimit,
 		Problem: follow.Problem, Now: follow.Now, hasFixedInterval: true, onlyJoins: true,
 		StaleReads: true, // this process reads only for the service, whose processes ask first
 	}).normalize()
@@ -180,7 +178,7 @@ func (h *liveReplication) reportStatusLoop(ctx context.Context) error {
 		if db != nil && db.live.successfulPolls.Load() != polls {
 			polls, answered = db.live.successfulPolls.Load(), follow.Now()
 		}
-		if follow.Now().Sub(answered) > liveRequestTimeout {
+		if follow.Now().Sub(answered) > silence.RequestLimit {
 			status.Since = answered
 		}
 		if follow.Status != nil {

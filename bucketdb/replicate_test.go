@@ -466,8 +466,8 @@ func TestNoGCOfReplicateBeginsDuringItsPush(t *testing.T) {
 	}
 }
 
-func TestTheWorkersOfAServiceMayAskForFastCommitsAndReadsByChecksum(t *testing.T) {
-	options := stardust.Options{Shared: true, FastCommits: true, ChecksumReads: true}
+func TestTheWorkersOfAServiceHaveFastCommitsAndMayAskForReadsByChecksum(t *testing.T) {
+	options := stardust.Options{Shared: true, ChecksumReads: true}
 	for _, live := range []bool{false, true} {
 		store, files := newCreatedStore(t), make(map[string][]byte)
 		for machine := range 2 { // the second begins with what the bucket has

@@ -312,7 +312,7 @@ func TestALoneServiceWaitsForNobody(t *testing.T) {
 			t.Error("a restart after a kill has waited for its own claim")
 		}
 		old.stop()
-		kit.Must(t, errOf(GC(t.Context(), r.store, &GCOptions{Merge: true, Grace: -1})))
+		kit.Must(t, errOf(GC(t.Context(), r.store, &GCOptions{Grace: -1})))
 		if took := r.newMachine("new").timeToStart(); took > 8*time.Second {
 			t.Errorf("a start after a clean stop has taken %v", took)
 		}
@@ -322,7 +322,7 @@ func TestALoneServiceWaitsForNobody(t *testing.T) {
 func TestAClaimOutlastsAGC(t *testing.T) {
 	inRollout(t, func(t *testing.T, r *rollout, old *supervised) {
 		old.line.down.Store(true)
-		kit.Must(t, errOf(GC(t.Context(), r.store, &GCOptions{Merge: true, Grace: -1, bundleSizes: []int64{1}})))
+		kit.Must(t, errOf(GC(t.Context(), r.store, &GCOptions{Grace: -1, bundleSizes: []int64{1}})))
 		if took := r.newMachine("new").timeToStart(); took < 30*time.Second {
 			t.Errorf("the new machine has started after %v", took)
 		}

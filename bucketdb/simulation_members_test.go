@@ -20,6 +20,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/check"
 	"github.com/stardustdb/stardust/bucketdb/internal/lease"
 	"github.com/stardustdb/stardust/internal/base/clock"
+	"github.com/stardustdb/stardust/internal/base/silence"
 	"github.com/stardustdb/stardust/internal/db/commit"
 	"github.com/stardustdb/stardust/internal/db/payload"
 	"github.com/stardustdb/stardust/internal/db/replica"
@@ -595,7 +596,7 @@ func (c *cluster) start(trip time.Duration, options LiveOptions) server {
 	if options.Keep == 0 {
 		options.Keep = KeepRead
 	}
-	options.Sleep, options.Timeout, options.hasFixedInterval = clock.Sleep, liveRequestTimeout, true
+	options.Sleep, options.Timeout, options.hasFixedInterval = clock.Sleep, silence.RequestLimit, true
 	n := c.network(trip)
 	return server{openLive(c.t, n, &options), n}
 }

@@ -64,7 +64,7 @@ type slotUpkeep struct {
 // startUpkeep makes the replica read from the other slots, and share the limit with them. The caller calls close, in place of
 // closing the replica.
 func startUpkeep(ctx context.Context, r *Replica, store objectstore.Store) *slotUpkeep {
-	u := &slotUpkeep{cache: &r.options.Cache, own: r.slot, live: r.live, store: store, limit: r.cacheLimit}
+	u := &slotUpkeep{cache: &r.options.Cache, own: r.slot, live: r.live.Load(), store: store, limit: r.cacheLimit}
 	reading := cachedReplicaOptions(stardust.Options{ReadOnly: true}, store)
 	u.siblings = &siblingFiles{cache: u.cache, own: u.own, options: reading, bySlot: make(map[slot]siblingFile)}
 	share := &replica.Share{Bound: u.ownBound}

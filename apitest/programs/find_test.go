@@ -62,7 +62,7 @@ func TestTypedConditionsFindWhatAPersonMeans(t *testing.T) {
 	putAll(t, tree, "/number", `year 2020, paid true, labels [a b]`, "/text", `year "2020", paid "true", labels [a]`,
 		"/later", `year 2021.5, title "a=b c", scan {dpi 300}`)
 	for typed, want := range map[string]string{
-		`year=2020`: "/number /text", `year="2020"`: "/text", `year = 2020.0`: "/number /text", `paid=true`: "/number /text",
+		`year=2020`: "/number /text", `year="2020"`: "/text", `year = 2020.0`: "/number", `paid=true`: "/number /text",
 		`year>=2020`: "/later /number /text", `year>2020;year<2022`: "/later", `year<="2020"`: "/text", `labels=a;labels=b`: "/number",
 		`title=a=b c`: "/later", `{scan {dpi {$gt 100}}}`: "/later", `scan.dpi=300`: "/later",
 	} {

@@ -196,7 +196,7 @@ func TestTypedConditionsReadNumbersAndDatesThatAreStoredAsText(t *testing.T) {
 	for typed, want := range map[string]string{
 		`year>=2026`: "/a /c", `year<2026`: "/b", `year>="2026"`: "/a /b /d", `year>1e3`: "/a /c",
 		`due<2025-01-01`: "/b /c", `due>today`: "/a", `due=2090-06-15`: "/a", `due=2019`: "/b /c", `due!=2019-02 and due!=null`: "/a /c /d",
-		`total>1000`: "/a", `total>9,4`: "/a /b /c", `total=1250.5`: "/a", `total=9,50`: "/b",
+		`total>1000`: "/a", `total>9,4`: "/a /b /c", `total=1.250,50`: "/a", `total=1250.5`: "", `total=9.50`: "",
 		`zip=1067`: "/b", `zip=01067`: "/a", `zip<2000`: "/a /b",
 		`seen=2026-05-01`: "/a /c /d", `seen<1.5.2026`: "/b", `sent>1980 and sent<2100`: "/a /b", `sent="03/04/2026"`: "/a", `paid>1`: "/a", `paid=7`: "",
 	} {
@@ -208,7 +208,7 @@ func TestTypedConditionsReadNumbersAndDatesThatAreStoredAsText(t *testing.T) {
 	}
 	for typed, says := range map[string]string{
 		`sent=2026-03`: `"/a": a stored text can be read in two ways`, `sent<2000-01-01`: `"/b": a stored text`, `paid>1000`: `"/a": a stored text`,
-		`paid!=1250`: `"/a": a stored text`, `sent<04/03/2026`: "could mean", `total>1,000`: "could mean",
+		`paid<1250`: `"/a": a stored text`, `sent<04/03/2026`: "could mean", `total>1,000`: "could mean",
 	} {
 		if _, err := tree.Count("/", nil, &stardust.FindOptions{Where: []string{typed}}); err == nil || !strings.Contains(err.Error(), says) {
 			t.Errorf("%s: %v; want a refusal with %q", typed, err, says)

@@ -161,7 +161,7 @@ withDatabase("every write tells its commit", async (db) => {
     () => db.writeFile("/a", "1"), () => db.appendFile("/a", "2"), () => pipeline(["3"], db.createWriteStream("/a")), () => db.setTag("t"),
     () => db.patch("/a", { n: 1 }), () => db.copy("/a", "/b"), () => db.rename("/b", "/c"), () => db.rm("/c"), () => db.undo("latest"),
     () => db.exclusively((tx) => tx.writeFile("/a", "4")), () => db.atomically((tx) => tx.mkdir("/d")),
-    () => db.restore("/a", "t", { keepAttributes: true }), () => db.call("create", { nodes: [{ name: "e" }] }),
+    () => db.restore("/a", "t"), () => db.call("create", { nodes: [{ name: "e" }] }),
   ]) {
     assert.deepEqual(await db.trackCommits(write), [db.info().lastRevision], String(write));
   }

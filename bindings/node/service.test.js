@@ -220,9 +220,9 @@ inDirectory("a page of a transaction depends only on its range", async (open) =>
   assert.deepEqual(await db.readdir(), ["a", "c", "d"]);
 });
 
-inDirectory("fast commits are on whatever the option says, and a guest reads by checksum", async (open) => {
-  const holder = await open({ fastCommits: false });
-  const guest = await open({ fastCommits: true, checksumReads: true });
+inDirectory("fast commits are on, and a guest reads by checksum", async (open) => {
+  const holder = await open();
+  const guest = await open({ checksumReads: true });
   const content = randomBytes(5000);
   await guest.writeFile("/f", content);
   assert.deepEqual(await guest.readFile("/f"), content);

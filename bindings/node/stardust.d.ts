@@ -170,8 +170,6 @@ export interface OpenOptions {
   /** In bytes. */
   memoryBudget?: number;
   compression?: "none" | "zstd";
-  /** Has no effect, because every small commit flushes the disk only once. */
-  fastCommits?: boolean;
   /** Lets reads by path go by the checksums of blocks, which is far quicker for a part of a large file. */
   checksumReads?: boolean;
   /** A new file gets all these keys, and any one opens it. */
@@ -568,11 +566,10 @@ export class Database {
   copy(from: string, to: string, options?: CopyOptions): Promise<void>;
   /**
    * Gives a path the content and attributes that it had, as a new commit. Files and attributes that were added since stay, unless exact is true.
-   * keepAttributes is ignored.
    * Without exact, a file and a directory may be in each other's way. It then commits the rest, and rejects with the reason "other_kind".
    * The error's report has the counts, and the paths that were left out in conflicts.
    */
-  restore(path: string, at: State, options?: Abortable & { exact?: boolean; keepAttributes?: boolean }): Promise<{ created: number; changed: number; unchanged: number }>;
+  restore(path: string, at: State, options?: Abortable & { exact?: boolean }): Promise<{ created: number; changed: number; unchanged: number }>;
   /** Returns what differs at and beneath a path between two revisions, in the order of the paths. after is by default the latest. */
   diff(before: State, options?: DiffOptions): Promise<Difference[]>;
   diff(before: State, after: State, options?: Omit<DiffOptions, "after">): Promise<Difference[]>;

@@ -143,7 +143,7 @@ class Queries(Case):
             for view in self.db, tx:
                 self.assertRaisesRegex(ValueError, r'"\$not" is unknown', view.find, "/", {"n": {"$not": 1}})
                 self.assertRaisesRegex(ValueError, "limit", view.find, limit=0)
-                self.assertRaisesRegex(ValueError, "minSize", view.find, min_size="1")
+                self.assertRaisesRegex(ValueError, "min_size", view.find, min_size="1")
                 self.assertRaises(ValueError, view.find, "/", {"n": float("nan")})
                 self.assertRaises(TypeError, view.find, "/", ["n"])
                 self.assertRaises(FileNotFoundError, view.find, "/absent")

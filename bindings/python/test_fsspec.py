@@ -377,7 +377,7 @@ with fs.open("parent", "wb"), multiprocessing.get_context("fork").Pool(2) as poo
 
 
 def test_a_copy_verifies_digests_in_spite_of_checksum_reads(tmp_path):
-    fs = fsspec.filesystem("stardust", database=tmp_path / "db", checksum_reads=True, fast_commits=True)
+    fs = fsspec.filesystem("stardust", database=tmp_path / "db", checksum_reads=True)
     content = os.urandom(200_000)
     fs.pipe("/f", content)
     forge(tmp_path / "db", content)

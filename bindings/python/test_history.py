@@ -82,7 +82,7 @@ class Commits(Case):
 
     def test_a_restore_keeps_later_attributes_unless_it_is_exact(self):
         first = self.db.write_text("/a", "1", attributes={"old": 1}).commit
-        for options, left in ({}, {"new": 2}), ({"keep_attributes": False}, {"new": 2}), ({"keep_attributes": True}, {"new": 2}), ({"exact": True}, {}):
+        for options, left in ({}, {"new": 2}), ({"exact": True}, {}):
             self.db.write_text("/a", "2", attributes={"old": 2, "new": 2})
             self.db.restore("/a", first, **options)
             self.assertEqual(self.own("/a"), {"old": 1, **left}, options)

@@ -1,4 +1,4 @@
-"""fast_commits, checksum_reads, errors about options, and the room that appends and seeks take. Run by the tests of cmd/libstardust."""
+"""Fast commits, checksum_reads, errors about options, and the room that appends and seeks take. Run by the tests of cmd/libstardust."""
 
 import asyncio
 import errno
@@ -78,14 +78,13 @@ class Errors(Case):
 
 
 class Options(Case):
-    def test_fast_commits_are_on_whatever_the_option_says(self):
-        for option in False, None, True:
-            with self.open(fast_commits=option) as db:
-                self.assertIs(db.info()["fastCommits"], True)
+    def test_fast_commits_are_on(self):
+        with self.open() as db:
+            self.assertIs(db.info()["fastCommits"], True)
 
     def test_aio_takes_both(self):
         async def use():
-            async with stardust.aio.connect(self.file, fast_commits=True, checksum_reads=True) as db:
+            async with stardust.aio.connect(self.file, checksum_reads=True) as db:
                 await db.write_text("/f", "one")
                 async with db.open("/f", "ab") as file:
                     await file.write(b"two")

@@ -110,7 +110,7 @@ class Upkeep(Case):
         [problem] = caught.exception.report["problems"]
         self.assertEqual((caught.exception.code, problem["path"], (local / "other").read_text()), ("incomplete", "index", "good"))
 
-    def test_imports_from_new_paths_pile_up_until_they_get_a_series(self):
+    def test_imports_from_new_paths_pile_up_until_their_series_end(self):
         db = self.open()
 
         def night(number, options=None):
@@ -119,14 +119,14 @@ class Upkeep(Case):
             (local / "f").write_text(str(number))
             db.import_(local, "/site", options)
 
-        for number in range(8):
+        for number in range(9):
             night(number)
         with self.assertRaises(stardust.Error) as caught:
             db.forget(keep_last=1)
         self.assertEqual((caught.exception.code, caught.exception.report["piles"]), ("incomplete", [{"destination": "/site", "series": 8}]))
-        night(8, {"series": "site"})
-        [series] = db.forget(keep_last=1)["series"]
-        self.assertEqual((series["id"], series["runs"], series["kept"]), ("site", 9, 1))
+        night(9, {"series": "site"})
+        piled = [series["id"] for series in caught.exception.report["series"] if series.get("piled")]
+        self.assertEqual([series["kept"] for series in db.forget(keep_last=1, end_series=piled)["series"]], [1, 1])
 
     def test_a_series_is_named_and_ended(self):
         db = self.open()

@@ -7,12 +7,9 @@ import "C"
 
 import (
 	"math"
-	"strconv"
 	"unsafe"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/base/dust"
-	"github.com/stardustdb/stardust/internal/documents"
 )
 
 // A pointer that C holds or passes need not be valid: memory that was never set, the
@@ -47,49 +44,4 @@ func callerBytes(data C.uintptr_t, length C.size_t) ([]byte, error) {
 // nullArgumentError returns the error for an argument that is NULL.
 func nullArgumentError(name string) error {
 	return newError(stardust.StatusInvalidArgument, name+": it is NULL")
-}
-
-// readOptions calls set with each member of a document of options, which may be 0.
-func readOptions(handle C.stardust_document, set func(name string, value dust.Value) error) error {
-	given, err := borrowDocument(handle, true)
-	if err != nil || given == nil {
-		return err
-	}
-	root, err := documents.Root(given)
-	if err != nil {
-		return err
-	}
-	if root.Kind() != dust.Object {
-		return newError(stardust.StatusInvalidArgument, "options: must be an object, not "+root.Kind().String())
-	}
-	for _, m := range root.Members() {
-		if err := set(m.Name, m.Value); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func unknownOption(name string) error {
-	return newError(stardust.StatusInvalidArgument, "options: "+strconv.Quote(name)+" is not known")
-}
-
-// checkOption returns an error that names an option and its value, unless ok is true.
-func checkOption(name string, value dust.Value, ok bool) error {
-	if ok {
-		return nil
-	}
-	return newError(stardust.StatusInvalidArgument, "options: "+name+" can't be "+string(dust.AppendDUST(nil, value)))
-}
-
-// textsOf returns the texts of an array, and whether the value is an array of texts.
-func textsOf(value dust.Value) (texts []string, ok bool) {
-	for _, item := range value.Items() {
-		text, ok := item.Text()
-		if !ok {
-			return nil, false
-		}
-		texts = append(texts, text)
-	}
-	return texts, value.Kind() == dust.Array
 }

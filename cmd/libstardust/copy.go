@@ -115,7 +115,7 @@ func stardust_db_restore(handle C.stardust_db, path *C.stardust_const_char, sour
 	if err == nil && c.at == nil {
 		err = nullArgumentError("source")
 	}
-	if err := cmp.Or(err, checkFlags(flags, C.STARDUST_EXACT|C.STARDUST_KEEP_ATTRIBUTES)); err != nil {
+	if err := cmp.Or(err, checkFlags(flags, C.STARDUST_EXACT)); err != nil {
 		return fail(err)
 	}
 	options := &history.CopyOptions{Merge: true, Parents: true, Exact: flags&C.STARDUST_EXACT != 0, Revision: c.at.Revision()}

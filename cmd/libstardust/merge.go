@@ -7,11 +7,10 @@ import "C"
 
 import (
 	"cmp"
+	"encoding/json/v2"
 
 	"github.com/stardustdb/stardust/history"
-	"github.com/stardustdb/stardust/internal/base/dust"
 	"github.com/stardustdb/stardust/internal/base/status"
-	"github.com/stardustdb/stardust/internal/db/request"
 )
 
 //export stardust_db_merge
@@ -46,36 +45,33 @@ func stardust_batch_merge(handle C.stardust_batch, from, into, options *C.stardu
 	})
 }
 
-func parseMergeOptions(text *C.stardust_const_char) (o history.MergeOptions, _ error) {
-	if text == nil || *text == 0 {
-		return o, nil
+// mergeOptions are the options of a merge.
+type mergeOptions struct {
+	Since   revisionName `json:"since"`
+	At      revisionName `json:"at"`
+	Skip    []string     `json:"skip"`
+	Message string       `json:"message"`
+	DryRun  bool         `json:"dryRun"`
+}
+
+// revisionName is a revision as a number or a string.
+type revisionName string
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (r *revisionName) UnmarshalJSON(text []byte) error {
+	var number int64
+	if string(text) != "null" && json.Unmarshal(text, &number) == nil {
+		*r = revisionName(text)
+	} else if json.Unmarshal(text, (*string)(r)) != nil || *r == "" {
+		return optionReason("must be a whole number, or a name that is not empty")
 	}
-	object, err := dust.Parse([]byte(C.GoString(text)), dust.DUST)
-	given := request.New("", object)
-	if object.Kind() != dust.Object {
-		given.Fail("%v, want an object", object.Kind())
-	}
-	revision := func(member string) string {
-		value, _ := object.Member(member)
-		digits, isNumber := value.Literal()
-		if isNumber {
-			given.Integer(member)
-			return digits
-		}
-		name, isGiven := given.Text(member)
-		if isGiven && name == "" {
-			given.Fail("%s: is empty", member)
-		}
-		return name
-	}
-	o = history.MergeOptions{Since: revision("since"), At: revision("at"), Skip: given.Texts("skip")}
-	o.Message, _ = given.Text("message")
-	o.DryRun, _ = given.Boolean("dryRun")
-	given.End()
-	if err := cmp.Or(err, given.Err()); err != nil {
-		return o, newError(status.InvalidArgument, "options: "+err.Error())
-	}
-	return o, nil
+	return nil
+}
+
+func parseMergeOptions(text *C.stardust_const_char) (history.MergeOptions, error) {
+	var o mergeOptions
+	err := parseOptions(text, &o)
+	return history.MergeOptions{Since: string(o.Since), At: string(o.At), Skip: o.Skip, Message: o.Message, DryRun: o.DryRun}, err
 }
 
 func mergeResult(merged history.Merged, err error) C.stardust_result {

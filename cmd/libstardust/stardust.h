@@ -119,7 +119,6 @@ enum {
 	STARDUST_NAMES = 256,    /* list nothing but names */
 	STARDUST_EXACT = 512,    /* also remove what was added since */
 	STARDUST_IF_FREE = 1024, /* write on this thread unless that would wait for others */
-	STARDUST_KEEP_ATTRIBUTES = 2048, /* accepted by stardust_db_restore, and ignored */
 	STARDUST_FORCE = 4096    /* also discard unmerged changes */
 };
 
@@ -270,7 +269,6 @@ stardust_status stardust_document_release(stardust_document document);
  *   maintain      true applies the stored policy until the database is closed;
  *                 see stardust_db_set_retention.
  *   compression   none or zstd, for new content
- *   fastCommits   has no effect: every small commit flushes the disk only once
  *   checksumReads true lets reads by path go by the checksums of blocks, and hash no
  *                 whole chunks (docs/services.md).
  *   encryption    {passphrase "..." identities [...] recipients [...]}: a new file
@@ -941,7 +939,8 @@ stardust_result stardust_batch_delete_branch(stardust_batch batch, const char *p
  *
  * STARDUST_INVALID_ARGUMENT: there is no rule. NOT_FOUND: a series is unknown.
  * CONFLICT incomplete, with the report: it is done, but the destinations in piles have
- * more than seven series of one run. Give their imports the option series.
+ * more than seven series that a later one has followed. Those are marked as piled: end
+ * them, and give the job the option series.
  */
 stardust_result stardust_db_forget(stardust_db db, stardust_document options, stardust_cancel cancel);
 

@@ -77,7 +77,7 @@ func TestAConsistentReadGivesUpOnASuspendedHolder(t *testing.T) {
 	need.NoRace(t)
 	need.Long(t)
 	s := newService(t)
-	p := s.start("trap 'exit 0' TERM"+idle, "--live", "--consistent")
+	p := s.start("trap 'exit 0' TERM"+idle, "--live")
 	p.expect(t, "ready")
 	db, tree, err := stardust.OpenTree(filepath.Join(s.dir, "db"), &stardust.Options{Shared: true})
 	kit.Must(t, err)

@@ -306,7 +306,7 @@ func TestAServiceGoesBackToAPointInTime(t *testing.T) {
 	}
 	s.mustEnd(start(t, s.dir, "mkdir", "db", "x", "--upstream", next.url), 1, "move the file away")
 	kit.Must(t, os.Remove(filepath.Join(s.dir, "db")))
-	s.mustEnd(next.start("stardust mkdir db new", "--no-create"), 0, "restored db from")
+	s.mustEnd(next.start("stardust mkdir db new"), 0, "restored db from")
 	next.mustRestore("good/\nnew/\n")
 }
 

@@ -148,9 +148,11 @@ func TestEveryCommandHasItsFile(t *testing.T) {
 			want[below.Name()] = true
 		}
 		files, err := filepath.Glob("cmd_" + cmd.Name() + "[._]*")
-		if err != nil {
-			t.Fatal(err)
+		inPackages, errPackages := filepath.Glob("internal/*/cmd_" + cmd.Name() + "[._]*")
+		if err != nil || errPackages != nil {
+			t.Fatal(err, errPackages)
 		}
+		files = append(files, inPackages...)
 		got := map[string]bool{}
 		for _, file := range files {
 			text, err := os.ReadFile(file)

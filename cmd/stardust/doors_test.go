@@ -606,7 +606,7 @@ func (m *model) share() {
 func (m *model) tag() {
 	m.tagged = pick(m, m.states...).revision
 	m.addTrace("tag %d", m.tagged)
-	m.write(job{}, nil, func() { m.succeeds("tag", m.file, "kept", "--at", fmt.Sprint(m.tagged)) })
+	m.write(job{}, nil, func() { m.succeeds("tag", m.file, "kept", "--force", "--at", fmt.Sprint(m.tagged)) })
 }
 
 func (m *model) push() {

@@ -49,7 +49,6 @@ var smallCalls = []smallCall{
 	{line: "tag DB", growsWith: "tags branches"},                   // it lists them all
 	{line: "branch DB", growsWith: "tags branches"},
 	{line: "compression DB"},
-	{line: "fast-commits DB on"},
 	{line: "forget DB --path /work/docs/gone -n", growsWith: logLength}, // its report lists all revisions
 	{line: "forget of nothing", growsWith: logLength},
 	{line: "log of a file"},

@@ -450,14 +450,14 @@ func TestASeriesLastsUntilItsOwnerEndsIt(t *testing.T) {
 			w.keeps("/dumps/2/f", "dump")
 		},
 		"a host name that changes makes a pile, and the printed command ends it": func(w *world) {
-			for night := range 8 {
+			for night := range 9 {
 				w.importText("/home", fmt.Sprint(night), "--host", fmt.Sprint("c", night))
 			}
-			_, command, _ := strings.Cut(w.says(1, w.forgetWith("--keep-last", "1"), "8 imports into /home", "--series NAME"), ": stardust ")
+			_, command, _ := strings.Cut(w.says(1, w.forgetWith("--keep-last", "1"), "8 series of imports into /home", "--series NAME"), ": stardust ")
 			command, _, _ = strings.Cut(command, "\n")
 			w.says(0, strings.Fields(command))
 			w.do("forget", "--keep-last", "1")
-			w.keeps("/home/f", "7")
+			w.keeps("/home/f", "8")
 		},
 		"the deletion of a branch ends the series beneath it, and an undo brings them back": func(w *world) {
 			w.putText("/main/f", "main")

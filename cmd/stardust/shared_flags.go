@@ -17,8 +17,8 @@ import (
 // addBandwidthFlags adds the limits that hold for every store that a command opens.
 func addBandwidthFlags(e *cli.Env, flags *pflag.FlagSet) {
 	e.Bandwidth.Up, e.Bandwidth.Down = 0, 0 // the demo runs several command lines
-	flags.Var(cli.ByteRate{(*cli.ByteSize)(&e.Bandwidth.Up)}, "limit-upload", "send at most this many bytes a second to a bucket, such as 2MB")
-	flags.Var(cli.ByteRate{(*cli.ByteSize)(&e.Bandwidth.Down)}, "limit-download", "receive at most this many bytes a second from a bucket")
+	flags.Var(cli.ByteRate{ByteSize: (*cli.ByteSize)(&e.Bandwidth.Up)}, "limit-upload", "send at most this many bytes a second to a bucket, such as 2MB")
+	flags.Var(cli.ByteRate{ByteSize: (*cli.ByteSize)(&e.Bandwidth.Down)}, "limit-download", "receive at most this many bytes a second from a bucket")
 }
 
 const outageFlag = "outage-timeout"
@@ -41,7 +41,7 @@ func outageSettingsOf(e *cli.Env, cmd *cobra.Command) (*bucketurl.Outage, error)
 // acceptsBucketURL reports whether a command opens the database at a URL that is given in place of
 // FILE. The other commands are about a file itself, or work on the bucket's objects.
 func acceptsBucketURL(cmd *cobra.Command) bool {
-	others := strings.Fields("backup salvage heal compression fast-commits check compact push pull clone replicate fsck gc")
+	others := strings.Fields("backup salvage heal compression check compact push pull clone replicate fsck gc")
 	return cmd.Parent() == cmd.Root() && !slices.Contains(others, cmd.Name())
 }
 
@@ -69,9 +69,8 @@ func addPrintCommitFlag(e *cli.Env, root *cobra.Command) {
 // addNoCreateFlag adds --no-create to the commands that make a missing database on their way.
 func addNoCreateFlag(e *cli.Env, root *cobra.Command) {
 	for _, cmd := range root.Commands() {
-		if slices.Contains([]string{"import", "put", "mkdir", "untar", "watch", "serve", "mount", "push", "replicate"}, cmd.Name()) {
+		if slices.Contains([]string{"import", "put", "mkdir", "untar", "watch", "serve", "mount", "push"}, cmd.Name()) {
 			cmd.Flags().BoolVar(&e.NoCreate, "no-create", false, "fail if the database is missing, as on a disk that is not mounted")
-			cmd.Flags().Lookup("no-create").Hidden = cmd.Name() == "replicate" // which never creates one
 		}
 	}
 }

@@ -82,35 +82,33 @@ func TestEachRecurringSourceKeepsItsBackups(t *testing.T) {
 			}
 			w.keeps("/f", "thesis", "2", "4")
 		},
-		"dated snapshots pile up until a name adopts them": func(w *world) {
+		"dated snapshots pile up, and a name adopts none of them": func(w *world) {
 			night := func(n int, flags ...string) {
 				w.do("import", append([]string{w.refill(fmt.Sprint("snapshot-", n), contents{"f": fmt.Sprint(n)}), "/snap", "--delete"}, flags...)...)
 			}
-			for n := range 7 {
+			for n := range 8 {
 				night(n)
 				w.says(0, w.forgetWith("--keep-last", "2"))
 			}
-			night(7)
+			night(8)
 			w.crowd(3)
 			w.says(0, w.forgetWith("--keep-last", "2", "--dry-run"), "--series NAME")
 			w.says(0, w.forgetWith("--keep-last", "9", "--in", "/crowd"))
-			w.says(1, w.forgetWith("--keep-last", "2", "--quiet", "--compact"), "8 imports into /snap", "--series NAME", "Forgot 1 ", "The file took")
-			w.keeps("/snap/f", "0", "1", "2", "3", "4", "5", "6", "7")
-
-			night(8, "--series", "home")
+			w.says(1, w.forgetWith("--keep-last", "2", "--quiet", "--compact"),
+				"8 series of imports into /snap", "snapshot-7", "stardust tag", "--series NAME", "Forgot 1 ", "The file took")
 			night(9, "--series", "home")
-			w.says(0, w.forgetWith("--keep-last", "9"), "named home (last 9): 9 of 10")
-			w.says(0, w.forgetWith("--keep-last", "1", "--revision", fmt.Sprint(w.latest()-1)))
-			w.keeps("/snap/f", "7", "9") // the crowd's last backup has the seventh
+			night(10, "--series", "home")
+			w.says(1, w.forgetWith("--keep-last", "1"), "named home (last 1): 1 of 2")
+			w.keeps("/snap/f", "0", "1", "2", "3", "4", "5", "6", "7", "8", "10")
+			w.do("forget", "--end-series", "/snap")
+			w.says(0, w.forgetWith("--keep-last", "1"))
+			w.keeps("/snap/f", "8", "10") // the crowd's last backup has the eighth
 		},
-		"a name leaves another machine's only backup alone": func(w *world) {
-			w.do("import", w.refill("laptop", contents{"f": "thesis"}), "--host", "laptop")
-			for n := range 9 {
-				flags := map[int][]string{8: {"--series", "home"}}[n]
-				w.do("import", append([]string{w.refill(fmt.Sprint("snapshot-", n), contents{"f": fmt.Sprint(n)})}, flags...)...)
+		"a source that changes every third night piles up, and is reported every night": func(w *world) {
+			for n := range 30 {
+				w.do("import", w.refill(fmt.Sprint("release-", n/3), contents{"f": fmt.Sprint(n)}), "--delete")
+				w.says(min(n/24, 1), w.forgetWith("--keep-last", "1"))
 			}
-			w.do("forget", "--keep-last", "1")
-			w.keeps("/f", "thesis", "8")
 		},
 		"machines that share a name keep their own backups": func(w *world) {
 			for n := range 6 {
@@ -123,13 +121,13 @@ func TestEachRecurringSourceKeepsItsBackups(t *testing.T) {
 		},
 		"a new machine's name leaves a retired machine's pile alone": func(w *world) {
 			want := []string{}
-			for n := range 8 {
+			for n := range 9 {
 				want = append(want, fmt.Sprint(n))
 				w.do("import", w.refill(fmt.Sprint("snapshot-", n), contents{"f": fmt.Sprint(n)}), "--host", "retired")
 			}
-			w.do("import", w.refill("snapshot-8", contents{"f": "8"}), "--series", "home")
+			w.do("import", w.refill("snapshot-9", contents{"f": "9"}), "--series", "home")
 			w.says(1, w.forgetWith("--keep-last", "1"), "--end-series")
-			w.keeps("/f", append(want, "8")...)
+			w.keeps("/f", append(want, "9")...)
 		},
 		"cards that only add files are no pile": func(w *world) {
 			for n := range 9 {
@@ -139,17 +137,17 @@ func TestEachRecurringSourceKeepsItsBackups(t *testing.T) {
 			w.do("import", w.refill("card-9", contents{"0.jpg": "another"}))
 			w.says(1, w.forgetWith("--keep-last", "1"), "--series NAME")
 		},
-		"a name that is in use adopts nothing, and a tag settles a pile": func(w *world) {
+		"a tag settles a pile": func(w *world) {
 			w.importText("/", "named 0", "--series", "job")
 			want := []string{}
-			for n := range 8 {
-				want = append(want, fmt.Sprint(n))
+			var last int64
+			for n := range 9 {
+				want, last = append(want, fmt.Sprint(n)), w.latest()
 				w.do("import", w.refill(fmt.Sprint("folder", n), contents{"f": fmt.Sprint(n)}), "--delete")
 			}
-			last := w.latest()
 			w.importText("/", "named 1", "--series", "job")
 			for range 2 {
-				w.says(1, w.forgetWith("--keep-last", "1"), "8 imports into /")
+				w.says(1, w.forgetWith("--keep-last", "1"), "8 series of imports into /")
 			}
 			w.do("tag", "kept", "--at", fmt.Sprint(last))
 			w.says(0, w.forgetWith("--keep-last", "1"))

@@ -28,6 +28,8 @@ type Access struct {
 	// Outage, if not nil, lets calls wait for a bucket that does not answer. Otherwise Retries says how often they are repeated.
 	Outage  *Outage
 	Retries objectstore.Retries
+	// Stall is the result of StallTimeout without an Outage.
+	Stall time.Duration
 	// KnownDir has the records of the endpoints that the user has named. Empty means that none are kept.
 	KnownDir string
 	// StoredURL is a URL that is opened although the user has not named it, so that its endpoint gets no record.
@@ -109,7 +111,7 @@ func (a Access) OpenPrefix(ctx context.Context, rawURL string, files file.Option
 // StallTimeout returns how long a read or a commit may go without progress; zero means the usual time.
 func (a Access) StallTimeout() time.Duration {
 	if a.Outage == nil {
-		return 0
+		return a.Stall
 	}
 	return a.Outage.timeout + time.Minute
 }

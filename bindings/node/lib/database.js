@@ -371,7 +371,7 @@ class Database extends View {
 
   /** @type {api.Database["restore"]} */
   async restore(path, at, options) {
-    checkOptions(options, "exact", "keepAttributes");
+    checkOptions(options, "exact");
     const flags = options?.exact ? Flag.EXACT : 0;
     this.#guard.beforeWrite();
     return this.#historyCall(path, requireRevision(at), options, (writer, then) => writer.call(c.db_restore, writer.handle, path, then, flags, 0));

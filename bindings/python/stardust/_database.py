@@ -137,7 +137,6 @@ class Database(Writable):
             If it may have been made, it raises an Error with the code unknown_outcome instead.
         maintain: Applies the policy of `set_retention` in the background. Of several processes, one does the work.
             For a URL, it also frees the bucket's space once a day.
-        fast_commits: Has no effect, because every small commit flushes the disk only once.
         checksum_reads: Lets a read verify only the checksums of its blocks, which is faster than hashing whole chunks.
         create: Makes the database at a URL if there is none. Without it, a mistyped URL is an error.
         storage_options: A bucket's credentials and endpoint, with the names of s3fs, gcsfs or adlfs. By default they come from the
@@ -157,7 +156,7 @@ class Database(Writable):
         self, path: Path, options: Request = "plugins {objects {}}", *, read_only: bool = False,
         passphrase: str | None = None, identities: Sequence[str] | None = None, recipients: Sequence[str] | None = None,
         lock_timeout: float | None = None, shared: bool = False, write_timeout: float | None = None, maintain: bool = False,
-        fast_commits: bool | None = None, checksum_reads: bool = False, create: bool = False,
+        checksum_reads: bool = False, create: bool = False,
         storage_options: Mapping[str, Any] | None = None, cache_size: int | None = None, outage_timeout: float | None = None,
     ) -> None:
         patience = None if lock_timeout is None else timedelta(seconds=lock_timeout) // timedelta(milliseconds=1)
@@ -165,7 +164,7 @@ class Database(Writable):
         keys = _without_none(passphrase=passphrase, identities=identities, recipients=recipients)
         more = _without_none(
             readOnly=read_only or None, encryption=keys or None, lockTimeout=patience, shared=shared or None,
-            maintain=maintain or None, fastCommits=fast_commits, checksumReads=checksum_reads or None, create=create or None,
+            maintain=maintain or None, checksumReads=checksum_reads or None, create=create or None,
             storageOptions=dict(storage_options) if storage_options else None, cacheSize=cache_size,
             outageTimeout=None if outage is None else milliseconds(outage),
         )
@@ -494,10 +493,10 @@ class Database(Writable):
             with self._snapshot_handle(at) as originals:
                 return cast(Node, self._call_untimed(handle, c.db_copy, name, text(os.fspath(target), "target"), originals, EXCLUSIVE if exclusive else 0))
 
-    def restore(self, path: Path, at: Revision | Snapshot, *, exact: bool = False, keep_attributes: bool = False) -> Restored:
+    def restore(self, path: Path, at: Revision | Snapshot, *, exact: bool = False) -> Restored:
         """Gives a file or directory the content and attributes that it had at a revision, as a new commit.
 
-        Files and attributes that were added since then stay, unless exact is true. keep_attributes is ignored.
+        Files and attributes that were added since then stay, unless exact is true.
         Without exact, a file and a directory may be in each other's way. It then commits the rest, and raises an Error
         with the code other_kind, whose report has the counts, and the paths that were left out in "conflicts".
         """

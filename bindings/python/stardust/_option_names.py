@@ -24,7 +24,7 @@ _ARGUMENTS = {
     "Attributes": "attributes", "Encryption": "passphrase or recipients", "Exclude": "exclude", "New": "exclusive",
     "ExpectedEntity": "expected_entity", "ExpectedRevision": "expected_revision",
     "encryption.identities": "identities", "encryption.passphrase": "passphrase", "encryption.recipients": "recipients",
-    "checksumReads": "checksum_reads", "fastCommits": "fast_commits", "lockTimeout": "lock_timeout", "readOnly": "read_only",
+    "checksumReads": "checksum_reads", "lockTimeout": "lock_timeout", "readOnly": "read_only",
     "keepLast": "keep_last", "keepHourly": "keep_hourly", "keepDaily": "keep_daily", "keepWeekly": "keep_weekly",
     "keepMonthly": "keep_monthly", "keepYearly": "keep_yearly", "keepWithin": "keep_within",
     "cacheSize": "cache_size", "dryRun": "dry_run", "outageTimeout": "outage_timeout", "storageOptions": "storage_options",

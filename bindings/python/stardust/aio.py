@@ -586,7 +586,7 @@ class Database(_View[_database.Database]):
             async with self._snapshot_handle(at) as originals:
                 return cast(Node, await self._call_untimed(database, c.db_copy, name, text(os.fspath(target), "target"), originals, flags, 0))
 
-    async def restore(self, path: Path, at: Revision | Snapshot, *, exact: bool = False, keep_attributes: bool = False) -> Restored:
+    async def restore(self, path: Path, at: Revision | Snapshot, *, exact: bool = False) -> Restored:
         """Gives a path the content and attributes that it had at a revision, as a new commit. See `stardust.Database.restore`."""
         with tree_path(path) as name:
             database = await self._wait_for_transactions()

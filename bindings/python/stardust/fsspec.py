@@ -77,7 +77,7 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
     def __init__(
         self, database: Path | Database | None = None, *, as_of: Revision | None = None,
         passphrase: str | None = None, identities: Sequence[str] | None = None, lock_timeout: float | None = None,
-        write_timeout: float | None = None, keep_open: float = 0, fast_commits: bool | None = None, checksum_reads: bool = False,
+        write_timeout: float | None = None, keep_open: float = 0, checksum_reads: bool = False,
         create: bool = False, cache_size: int | None = None, outage_timeout: float | None = None,
         fo: Path | None = None, target_protocol: str | None = None, target_options: Mapping[str, Any] | None = None, **common: object,
     ) -> None:
@@ -100,7 +100,7 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
         self._url = self._database if isinstance(self._database, str) and is_url(self._database) else None
         self._settings = cloud_settings() if self._url else 0
         self._options: dict[str, Any] = {"passphrase": passphrase, "identities": identities, "write_timeout": write_timeout}
-        self._options.update(fast_commits=fast_commits, checksum_reads=checksum_reads, create=create and bool(self._url))
+        self._options.update(checksum_reads=checksum_reads, create=create and bool(self._url))
         is_chained_file = target_protocol in ("file", "local")  # its target_options are those of fsspec's local file system
         self._options.update(cache_size=cache_size, outage_timeout=outage_timeout, storage_options=None if is_chained_file else target_options)
         self._keep_open = seconds(keep_open, "keep_open") or 0

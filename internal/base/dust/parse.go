@@ -13,7 +13,16 @@ func Parse(text []byte, format Format) (Value, error) {
 	if format != DUST && format != JSON {
 		return Value{}, fmt.Errorf("dust: unknown format %d", format)
 	}
-	p := parser{text: string(text), strict: format == JSON, wordEnd: -1}
+	return parseWith(parser{text: string(text), strict: format == JSON, wordEnd: -1})
+}
+
+// ParseFinite is [Parse] for DUST that a program may have written as JSON. It refuses a value such as NaN without quotes,
+// which DUST takes for a string.
+func ParseFinite(text []byte) (Value, error) {
+	return parseWith(parser{text: string(text), onlyFinite: true, wordEnd: -1})
+}
+
+func parseWith(p parser) (Value, error) {
 	if err := p.checkEncoding(); err != nil {
 		return Value{}, err
 	}
@@ -31,6 +40,8 @@ type parser struct {
 	pos     int
 	strict  bool
 	wordEnd int // where the last string or word ended
+
+	onlyFinite bool // see ParseFinite
 
 	open   []container
 	values []Value  // of the open containers, outermost first
@@ -195,6 +206,9 @@ func (p *parser) value() error {
 		v, ok := constant(word)
 		if !ok && p.strict {
 			return p.fail(start, "expected %s, found %s, which is not a JSON value without quotes", p.wantedValue(), quote(word))
+		}
+		if p.onlyFinite && IsNonFinite(word) {
+			return p.fail(start, "%s", NonFiniteAdvice(word))
 		}
 		if !ok {
 			v = NewString(word)

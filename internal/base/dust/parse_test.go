@@ -60,7 +60,7 @@ func TestDUSTMeansTheSameAsItsJSON(t *testing.T) {
 		{`[True FALSE nil none trues nullnull]`, `["True","FALSE","nil","none","trues","nullnull"]`, `[True FALSE nil none trues nullnull]`},
 		{`["true" "false" "null" "1" "-1.5e3"]`, `["true","false","null","1","-1.5e3"]`, `["true" "false" "null" "1" "-1.5e3"]`},
 		{`[01 +1 .5 1. -.5 1e 1e+ -- - 0x10 1_000]`, `["01","+1",".5","1.","-.5","1e","1e+","--","-","0x10","1_000"]`, `["01" "+1" ".5" "1." "-.5" "1e" "1e+" -- - "0x10" "1_000"]`},
-		{`[10.0.0.1 2024-12-01 1/2 12% NaN -Infinity]`, `["10.0.0.1","2024-12-01","1/2","12%","NaN","-Infinity"]`, `["10.0.0.1" "2024-12-01" "1/2" "12%" NaN -Infinity]`},
+		{`[10.0.0.1 2024-12-01 1/2 12% NaN -Infinity]`, `["10.0.0.1","2024-12-01","1/2","12%","NaN","-Infinity"]`, `["10.0.0.1" "2024-12-01" "1/2" "12%" "NaN" "-Infinity"]`},
 		{`{true 1 null 2 10 3}`, `{"true":1,"null":2,"10":3}`, `{"true" 1 "null" 2 "10" 3}`},
 		{`[_-+./#$@%&*=~!?]`, `["_-+./#$@%\u0026*=~!?"]`, `[_-+./#$@%&*=~!?]`},
 		{`[.gitignore ../x -v --all @home #tag]`, `[".gitignore","../x","-v","--all","@home","#tag"]`, `[.gitignore ../x -v --all @home #tag]`},

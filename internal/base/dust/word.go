@@ -43,7 +43,7 @@ func likeComment(s string) bool { return s == "#" || len(s) > 1 && s[:2] == "//"
 // and every letter outside ASCII, because which of those are letters changes
 // with each version of Unicode.
 func isBare(s string) bool {
-	if s == "" || s == "true" || s == "false" || s == "null" || likeComment(s) {
+	if s == "" || s == "true" || s == "false" || s == "null" || likeComment(s) || IsNonFinite(s) {
 		return false
 	}
 	signs := true
@@ -71,4 +71,21 @@ func constant(word string) (Value, bool) {
 		return NewBool(false), true
 	}
 	return NewNumber(word)
+}
+
+// IsNonFinite reports whether a word is how programs print a float that JSON has no number for.
+func IsNonFinite(word string) bool {
+	if word != "" && (word[0] == '-' || word[0] == '+') {
+		word = word[1:]
+	}
+	switch word {
+	case "NaN", "nan", "NAN", "Inf", "inf", "INF", "Infinity":
+		return true
+	}
+	return false
+}
+
+// NonFiniteAdvice says why such a word is refused, and what to write.
+func NonFiniteAdvice(word string) string {
+	return word + " is no number that can be stored, and as text it would sort after all numbers; write null, or put it in double quotes"
 }

@@ -3,6 +3,7 @@ package ignore
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
@@ -72,6 +73,20 @@ func (t *Top) Has(line string) bool {
 	full, _ := t.fullPath(line, true)
 	_, err := os.Lstat(filepath.FromSlash(full))
 	return err == nil || In(t.Dir)(line) || t.Stored != nil && t.Stored(line)
+}
+
+// MeansInside reports whether an exclusion with a leading slash names nothing on the disk, but something below the top, as
+// /.env does in a project's .gitignore.
+func (t *Top) MeansInside(line string) bool {
+	pattern := strings.TrimSuffix(trimSpaces(line), "/")
+	return path.IsAbs(pattern) && namesSomething(t.Dir, pattern) && !namesSomething("/", pattern)
+}
+
+// namesSomething reports whether a pattern, up to its first **, matches anything below a directory.
+func namesSomething(dir, pattern string) bool {
+	start, _, _ := strings.Cut(pattern, "/**")
+	found, _ := fs.Glob(os.DirFS(dir), strings.TrimPrefix(start, "/")) // a malformed pattern matches nothing
+	return len(found) > 0 || In(dir)(pattern)
 }
 
 // Literal returns a path with its wildcards escaped.

@@ -7,6 +7,10 @@ import (
 	"time"
 )
 
+// RequestLimit is how long whatever answers requests waits for a bucket that sends nothing. It is short, since web servers
+// and their clients give up soon after.
+const RequestLimit = 10 * time.Second
+
 // A Timer is a context whose deadline stands still while bytes move; see [Moved]. Its error is
 // context.DeadlineExceeded, or its parent's. All methods may be called concurrently.
 type Timer struct {

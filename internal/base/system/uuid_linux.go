@@ -11,8 +11,11 @@ import (
 )
 
 // FileSystemUUID returns the UUID of the file system that has a path, in lower-case hex digits without dashes. It returns ""
-// if that is zero or unknown. Unlike a device's number, it stays the same at each mount, and in each snapshot of btrfs.
+// if that is zero or unknown, or the file system [IsVolatile]. Unlike a device's number, it stays the same at each mount, and in each snapshot of btrfs.
 func FileSystemUUID(path string) string {
+	if IsVolatile(path) {
+		return ""
+	}
 	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return ""
@@ -33,6 +36,13 @@ func FileSystemUUID(path string) string {
 		return ""
 	}
 	return uuid
+}
+
+// IsVolatile reports whether a path is on a tmpfs or an overlay. Each mount makes a new one, so its identity says nothing
+// about the files that are expected there.
+func IsVolatile(path string) bool {
+	var s unix.Statfs_t
+	return unix.Statfs(path, &s) == nil && (s.Type == unix.TMPFS_MAGIC || s.Type == unix.OVERLAYFS_SUPER_MAGIC)
 }
 
 // readIoctl makes the request that C writes as _IOR(kind, number, into), and reports whether it has succeeded.

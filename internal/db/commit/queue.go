@@ -33,9 +33,10 @@ type Queue struct {
 	// WithDiskReserve, if not nil, runs a write that frees space. If the disk is full, it makes reserved space
 	// available and runs the write again. Set it before the first write.
 	WithDiskReserve func(write func() error) error
-	// EnterFence, if not nil, is called before a group of writes, and leave after its commit. If refuse is not nil, a group
-	// that adds a revision or a payload fails with its error.
-	EnterFence func() (refuse func() error, leave func())
+	// EnterFence, if not nil, is called before a group of writes, and leave after its commit. If check is not nil, it is called
+	// for a group that adds a revision or a payload, and may refuse that. isNewWork is false if the group only pulls or
+	// forgets, or if an upstream takes it.
+	EnterFence func() (check func(isNewWork bool) error, leave func())
 	// OnLongTurn, if not nil, is called when a transaction's turn ends that has lasted several seconds. Set it before
 	// the first write.
 	OnLongTurn func(ownerPID int, lasted time.Duration)
@@ -476,10 +477,10 @@ func awaitFlush(group []*request) error {
 // nothing of the group was written locally. appended reports whether the upstream has the group nevertheless.
 func (q *Queue) write(group []*request) (appended bool, err error) {
 	next := q.nextID
-	var refuse func() error
+	var check func(isNewWork bool) error
 	if q.EnterFence != nil {
 		var leave func()
-		refuse, leave = q.EnterFence()
+		check, leave = q.EnterFence()
 		defer leave()
 	}
 	err = q.catalog.Write(connectionContext(group), func(tx *catalog.Tx) (err error) {
@@ -489,7 +490,7 @@ func (q *Queue) write(group []*request) (appended bool, err error) {
 			return nil
 		}
 		var before catalog.Position
-		if q.HasUpstream() || refuse != nil {
+		if q.HasUpstream() || check != nil {
 			if before, err = tx.Position(); err != nil {
 				return err
 			}
@@ -533,7 +534,7 @@ func (q *Queue) write(group []*request) (appended bool, err error) {
 			}
 			r.revision, next = t.ID, p.nextID
 		}
-		if err := checkFence(tx, before, refuse); err != nil {
+		if err := q.checkFence(tx, group, before, check); err != nil {
 			return err
 		}
 		if err := awaitFlush(group); err != nil {
@@ -550,16 +551,17 @@ func (q *Queue) write(group []*request) (appended bool, err error) {
 	return appended, err
 }
 
-// checkFence calls refuse, unless that is nil, if tx has added a revision or a payload since the position before.
-func checkFence(tx *catalog.Tx, before catalog.Position, refuse func() error) error {
-	if refuse == nil {
+// checkFence calls check, unless that is nil, if a group has added a revision or a payload since the position before.
+func (q *Queue) checkFence(tx *catalog.Tx, group []*request, before catalog.Position, check func(isNewWork bool) error) error {
+	if check == nil {
 		return nil
 	}
 	after, err := tx.Position()
-	if err == nil && (after.Transaction != before.Transaction || after.Payload != before.Payload) {
-		err = refuse()
+	if err != nil || after.Transaction == before.Transaction && after.Payload == before.Payload {
+		return err
 	}
-	return err
+	onlyPullsOrForgets := len(group) == 1 && (group[0].IsPulledFromBucket || after.Forgets != before.Forgets) // a refused group is retried one by one
+	return check(!onlyPullsOrForgets && !q.HasUpstream())
 }
 
 // connectionContext returns the context that ends a group's wait for the write connection. A lone write may be waiting

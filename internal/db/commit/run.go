@@ -293,8 +293,6 @@ func (r *Run) annotate(w *request, p *Plan, bytes int64) error {
 	info.Finished = w.finishesRun
 	if !info.Finished {
 		info.Origins = nil
-	} else if err := info.MarkFirstDestinations(&p.tx.View); err != nil {
-		return err
 	}
 	for i, name := range info.Attributes() {
 		info.Adds = r.isAddOnlyAt(i)

@@ -10,11 +10,8 @@ import (
 // A live database (one that commits directly to a bucket) may have to catch up with its bucket before a read.
 // [engine.Engine.CatchUpBeforeRead] and [engine.Engine.CatchUpBeforeWriteCheck] have the rules.
 
-// requestCheck has the arguments of [DB.CheckOncePerRequest].
-type requestCheck struct {
-	allowsStale bool
-	pull        func(context.Context) error
-}
+// requestCheck has the argument of [DB.CheckOncePerRequest].
+type requestCheck struct{ allowsStale bool }
 
 // CatchUpBeforeRead catches up with the database's bucket, if needed, before a read at revision at. Only a read of the
 // latest state (catalog.LatestRevision) can need that.
@@ -101,27 +98,24 @@ func (v Tree) PrecheckWrite(check func(*catalog.Lookup) error) error {
 }
 
 // CheckOncePerRequest leaves it to the caller when a live database catches up with its bucket: reads no longer do, and
-// BeforeRequest does. pull, if not nil, catches up a replica that is not live. With allowsStale, only writes catch up.
-func (db *DB) CheckOncePerRequest(allowsStale bool, pull func(context.Context) error) {
-	db.requestCheck.Store(&requestCheck{allowsStale, pull})
+// BeforeRequest does. With allowsStale, only writes catch up.
+func (db *DB) CheckOncePerRequest(allowsStale bool) {
+	db.requestCheck.Store(&requestCheck{allowsStale})
 }
 
 // ChecksRequests reports whether BeforeRequest may bring other machines' commits for a request that only reads.
 func (db *DB) ChecksRequests() bool {
 	check := db.requestCheck.Load()
-	return check != nil && !check.allowsStale && (check.pull != nil || db.mayHaveBucket())
+	return check != nil && !check.allowsStale && db.mayHaveBucket()
 }
 
 // BeforeRequest is called by a front end before the reads of one request, such as an HTTP request or the opening of a file.
 // mayWrite says that those reads decide whether something is written.
 func (db *DB) BeforeRequest(ctx context.Context, mayWrite bool) error {
-	isChecked := db.ChecksRequests()
-	switch check := db.requestCheck.Load(); {
-	case isChecked && check.pull != nil:
-		return check.pull(ctx)
+	switch {
 	case mayWrite:
 		return db.CatchUpBeforeWriteCheck(ctx)
-	case isChecked:
+	case db.ChecksRequests():
 		return db.catchUp(ctx, (*engine.Engine).CatchUpBeforeRead)
 	}
 	return nil

@@ -6,7 +6,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"time"
 	"unicode/utf8"
 
 	"github.com/stardustdb/stardust/internal/base/dust"
@@ -27,16 +26,17 @@ var (
 
 // ParseAttributes returns the attributes that some texts describe together, as an object. Each text is a document in
 // JSON or DUST, or pairs such as "owner=ada year=2026". As a typed condition, those pairs find a node with the attributes.
-// zone is that of a typed time without an offset.
+// The value of a pair is JSON if it is valid JSON, and otherwise the text as it was typed. advise is called with a sentence
+// for each such text that looks like a number or a date.
 //
 // A name that several pairs have gets an array. It refuses a name that a document shares with another text, "or",
-// every sign but "=", an unquoted name with spaces, and a value that is ambiguous. All errors are about the texts.
-func ParseAttributes(texts []string, zone *time.Location) (dust.Value, error) {
+// every sign but "=", an unquoted name with spaces, and a bare NaN or Infinity. All errors are about the texts.
+func ParseAttributes(texts []string, advise func(string)) (dust.Value, error) {
 	var names []string
 	values := make(map[string][]dust.Value)
 	inDocument := make(map[string]bool)
 	for _, text := range texts {
-		members, isDocument, err := membersOf(text, zone)
+		members, isDocument, err := membersOf(text, advise)
 		if err != nil {
 			return dust.Value{}, err
 		}
@@ -60,14 +60,14 @@ func ParseAttributes(texts []string, zone *time.Location) (dust.Value, error) {
 }
 
 // membersOf returns the names and values of one text. Only pairs may repeat a name.
-func membersOf(text string, zone *time.Location) (_ []dust.Member, isDocument bool, err error) {
+func membersOf(text string, advise func(string)) (_ []dust.Member, isDocument bool, err error) {
 	inner, hasBraces := withoutBraces(text)
 	inner = withoutComments(inner)
 	if beginsWithPair.MatchString(inner) && utf8.ValidString(text) && !json.Valid([]byte(text)) {
-		members, err := parsePairs(inner, zone)
+		members, err := parsePairs(inner, advise)
 		return members, false, err
 	}
-	document, err := dust.Parse([]byte(text), dust.DUST)
+	document, err := dust.ParseFinite([]byte(text))
 	unquoted := doubleQuoted.ReplaceAllString(text, `""`)
 	namesPair := func(m dust.Member) bool { return strings.Contains(m.Name, "=") && strings.Contains(unquoted, m.Name) }
 	const advice = `write NAME=VALUE with double quotes around a name that has spaces, as in "due date"=soon, or write JSON`
@@ -94,7 +94,7 @@ func withoutBraces(text string) (inner string, hasBraces bool) {
 }
 
 // parsePairs returns the name and the value of each pair in a text.
-func parsePairs(text string, zone *time.Location) (members []dust.Member, _ error) {
+func parsePairs(text string, advise func(string)) (members []dust.Member, _ error) {
 	whole, err := cutName(text, "")
 	if err != nil {
 		return nil, err
@@ -108,7 +108,7 @@ func parsePairs(text string, zone *time.Location) (members []dust.Member, _ erro
 		if !isQuoted && firstWord(name) != name { // as in "title=War and Peace year=1869"
 			return nil, invalid("%s could be a name, or begin with the end of a value; put double quotes around the one that has spaces", tree.Quote(name))
 		}
-		value, err := part.assignedValue(zone)
+		value, err := part.assignedValue(advise)
 		if err != nil {
 			return nil, err
 		}
@@ -117,12 +117,11 @@ func parsePairs(text string, zone *time.Location) (members []dust.Member, _ erro
 	return members, nil
 }
 
-// assignedValue returns the value that a comparison gives its name. Scripts write JSON, so 2.718 is never thousands.
-func (c *typedComparison) assignedValue(zone *time.Location) (dust.Value, error) {
+// assignedValue returns the value that a comparison gives its name.
+func (c *typedComparison) assignedValue(advise func(string)) (dust.Value, error) {
 	name := tree.Quote(c.name)
 	const orQuote = "put double quotes around it if you mean the text"
-	_, isQuoted := withoutQuotes(c.value)
-	isBare := !isQuoted && !json.Valid([]byte(c.value))
+	value, isBare, err := readLiteral(c.value)
 	switch {
 	case c.sign != "=" || c.followsOr:
 		return dust.Value{}, invalid(`%s: an attribute is set with NAME=VALUE; put double quotes around a value that contains "or", < or >`, name)
@@ -130,10 +129,13 @@ func (c *typedComparison) assignedValue(zone *time.Location) (dust.Value, error)
 		return dust.Value{}, invalid(`the value of %s is empty, or contains "="; write it in double quotes`, name)
 	case isBare && slices.Contains(strings.Fields(c.value), "#") && c.value != "#":
 		return dust.Value{}, invalid("the value of %s may end with a comment, which needs a line of its own; %s", name, orQuote)
-	}
-	value, err := readValue(c.value, zone)
-	if err != nil {
+	case err != nil:
 		return dust.Value{}, invalid("the value %s of %s %v; %s", tree.Quote(c.value), name, err, orQuote)
+	case isBare && dust.IsNonFinite(c.value):
+		return dust.Value{}, invalid("the value of %s: %s", name, dust.NonFiniteAdvice(c.value))
+	}
+	if advice := adviseOnText(c.name, c.value); isBare && advice != "" {
+		advise(advice)
 	}
 	return value, nil
 }

@@ -48,12 +48,15 @@ func TestATypedValueIsFoundByTheSameTypedCondition(t *testing.T) {
 	stored := 0
 	for range 2000 {
 		typed := typedValue(r)
-		attributes, err := ParseAttributes([]string{"v=" + typed}, zone)
-		if err != nil {
+		attributes, err := ParseAttributes([]string{"v=" + typed}, func(string) {})
+		value, _ := attributes.Member("v")
+		if text, isText := value.Text(); err != nil || isText && text != typed || !meets(t, value, "v="+typed, zone) {
+			t.Errorf("the command stores %q as %s: %v", typed, dust.AppendJSON(nil, value), err)
+		}
+		if value, err = ReadField(typed, zone); err != nil {
 			continue
 		}
 		stored++
-		value, _ := attributes.Member("v")
 		for _, v := range []dust.Value{value, dust.NewString(typed)} { // a program may have stored the spelling as text
 			if !meets(t, v, "v="+typed, zone) || meets(t, v, "v!="+typed, zone) {
 				t.Errorf("%q does not find %s", typed, dust.AppendJSON(nil, v))
@@ -67,7 +70,7 @@ func TestATypedValueIsFoundByTheSameTypedCondition(t *testing.T) {
 			text = string(dust.AppendJSON(nil, value))
 		}
 		for sign, want := range map[string]bool{"=": true, ">=": true, "<=": true, "<": false, ">": false} {
-			if meets(t, value, "v"+sign+typed, zone) != want || meets(t, dust.NewString(typed), "v"+sign+text, zone) != want {
+			if meets(t, value, "v"+sign+typed, zone) != want || meets(t, dust.NewString(typed), "v"+sign+text, zone) != (want && (isText || sign != "=" || text == typed)) {
 				t.Errorf("%q is stored as %s, but %s between them is not %v", typed, text, sign, want)
 			}
 		}
@@ -83,7 +86,7 @@ func FuzzParseAttributes(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		got, err := ParseAttributes([]string{text}, time.UTC)
+		got, err := ParseAttributes([]string{text}, func(string) {})
 		if want, errJSON := dust.Parse([]byte(text), dust.JSON); errJSON == nil && want.Kind() == dust.Object {
 			if err != nil || string(dust.AppendJSON(nil, got)) != string(dust.AppendJSON(nil, want)) {
 				t.Errorf("got %s, %v", dust.AppendJSON(nil, got), err)

@@ -36,6 +36,8 @@ type test struct {
 	times   *timeRange
 	numbers *numberRange
 	unclear unclearRule
+	// typed, if not empty, is a text that is accepted however it can be read, since the condition spells it the same way.
+	typed string
 	// spellings, if not nil, also accepts texts whose case or accents differ.
 	spellings *spellings
 	// part, if not nil, accepts the texts that contain it. The test then accepts nothing else.
@@ -106,7 +108,7 @@ func (t *test) accepts(value dust.Value) bool {
 	}
 	if isText && t.readsTexts() {
 		if readings, accepted := t.read(text); readings > 0 {
-			return t.acceptsReadings(readings, accepted)
+			return text == t.typed || t.acceptsReadings(readings, accepted)
 		}
 	}
 	if isText { // this key needs no allocation

@@ -3,7 +3,6 @@ package query
 import (
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/stardustdb/stardust/internal/base/parse"
@@ -40,9 +39,6 @@ func (t *test) read(text string) (readings, accepted int) {
 			if t.numbers.accepted.Contains(valuekey.OfNumber(literal)) {
 				accepted++
 			}
-		}
-		if accepted > 0 && t.numbers.onlyAmounts && !parse.IsAmount(text) {
-			return 0, 0
 		}
 	}
 	return readings, accepted
@@ -134,30 +130,9 @@ func allTimes(zone *time.Location) *timeRange {
 type numberRange struct {
 	accepted valuekey.Set // the keys of the numbers
 	texts    valuekey.Set // has the key of every text that stands for one of those numbers
-	// onlyAmounts leaves out the texts that are written like names, so that zip=1067 does not find "01067".
-	onlyAmounts bool
 }
 
 // numbersAmong returns the range for some keys of numbers, in any spelling.
 func numbersAmong(accepted valuekey.Set) *numberRange {
 	return &numberRange{accepted: accepted, texts: valuekey.Set{textsBetween("+", "/"), textsBetween("0", ":")}}
-}
-
-// amountEqualTo returns the range for one number, given without an exponent. Each spelling of that number begins with
-// its whole part, or with the first group of that part's digits.
-func amountEqualTo(literal string) *numberRange {
-	unsigned, isNegative := strings.CutPrefix(literal, "-")
-	whole, _, _ := strings.Cut(unsigned, ".")
-	var texts []valuekey.Range
-	for _, length := range []int{1, 2, 3, len(whole)} {
-		start := whole[:min(length, len(whole))]
-		if isNegative {
-			start = "-" + start
-		}
-		texts = append(texts, textsBetween(start, start+"0"), textsBetween(start+":", start+"\xff"))
-	}
-	if whole == "0" { // as in .5 and -0
-		texts = append(texts, textsBetween("-", "-1"), textsBetween(".", "/"))
-	}
-	return &numberRange{valuekey.Set{valuekey.Only(valuekey.OfNumber(literal))}, valuekey.Union(texts...), true}
 }

@@ -1,5 +1,7 @@
 package query
 
+import "slices"
+
 // A range such as amount>1000 says nothing of a file whose amount is "about 2k": that value is neither greater nor less. The
 // file is silently no match, although a person may well mean it. [FrontEndOptions.Uncompared] finds those files, whatever
 // their spelling is, so that a front end can name them.
@@ -18,7 +20,7 @@ func (p *typedParser) orUncompared(c typedComparison, f filter) filter {
 		t.isNegated = true
 		tests = append(tests, t)
 	}
-	uncompared := func() filter { return filter{conditions: []condition{{name, tests[:len(tests):len(tests)]}}} }
+	uncompared := func() filter { return filter{conditions: []condition{{name, slices.Clip(tests)}}} }
 	p.uncompared = append(p.uncompared, uncompared())
 	return anyOf([]filter{f, uncompared()})
 }

@@ -91,13 +91,12 @@ func (p *typedParser) convert(c typedComparison) (filter, error) {
 	return passing(c.name, t), err
 }
 
-// numbersAsText returns the numbers that meet the comparison when they are stored as text, or nil.
+// numbersAsText returns the numbers that meet the comparison when they are stored as text, or nil. Texts are equal only in
+// the same spelling, since "1.10" and "1.1" are different versions.
 func (c *typedComparison) numbersAsText() *numberRange {
 	literal, err := parse.Number(c.value)
 	asJSON, _ := dust.Parse([]byte(c.value), dust.JSON) // null if it is none
 	switch {
-	case c.isEquality() && err == nil && parse.IsAmount(c.value):
-		return amountEqualTo(literal)
 	case c.isEquality():
 		return nil
 	case err == nil:
@@ -226,6 +225,9 @@ func (c *typedComparison) addTime(t *test, now time.Time) (isTime bool, unclear 
 
 // addDoubt makes t pass the values that stored accepts, and makes the query fail at such a value.
 func (p *typedParser) addDoubt(c typedComparison, t *test, stored test, kind string, cause error) {
+	if c.isEquality() {
+		t.typed = c.value
+	}
 	if c.sign != "!=" { // which passes what t does not accept
 		t.acceptKeys(stored.scalars...)
 		t.times, t.numbers, t.unclear = cmp.Or(t.times, stored.times), cmp.Or(t.numbers, stored.numbers), max(t.unclear, stored.unclear)

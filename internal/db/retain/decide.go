@@ -162,9 +162,9 @@ func Decide(history History, request Request) (Decision, error) {
 	d.keepMakers()
 	d.keepUnchanged()
 	d.keepForUndo()
+	d.decision.Piles, d.isPiled = d.findPiles(series)
 	d.decision.Series = d.describe(series)
 	d.decision.RanBefore = d.nextRanBefore(jobs, series)
-	d.decision.Piles = d.findPiles(series)
 	return d.decision, nil
 }
 
@@ -177,6 +177,7 @@ type decider struct {
 	dropped    []bool // by commit: Request.Drop has taken it
 	ranBefore  map[Key]bool
 	ending     map[job]bool
+	isPiled    map[job]bool
 	decision   Decision
 }
 
@@ -190,7 +191,6 @@ func newDecider(history History, request Request) *decider {
 	}
 	d.Commits, d.decision.Origins = slices.Clone(d.Commits), make(map[string]map[Key]Origin)
 	d.joinUnrecorded()
-	d.adoptPiles()
 	return d
 }
 

@@ -32,6 +32,8 @@ type Series struct {
 	Alone bool
 	// Idle says that besides, the job has only one run, or none for IdleTime.
 	Idle bool
+	// Piled says that the series is one of a [Pile].
+	Piled bool
 }
 
 // Covers reports whether a path is one of the series' own, or beneath one.
@@ -235,7 +237,7 @@ func (d *decider) describeOne(j job, runs []entry) Series {
 	s := Series{
 		ID: j.id(), Name: j.name, Host: j.host, Paths: []string{j.path}, Put: j.puts(),
 		Runs: len(runs), Newest: commit.ID, NewestTime: newest.time,
-		Alone: d.stays(newest.index) && !d.keptAnyway[newest.index],
+		Alone: d.stays(newest.index) && !d.keptAnyway[newest.index], Piled: d.isPiled[j],
 	}
 	if j.kind == namedRuns {
 		s.Host = commit.Run.Host

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/stardustdb/stardust/internal/db/retain"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
@@ -53,25 +52,6 @@ func (m *RunInfo) sharesWithOwnHost(v *catalog.View, path string) (shares bool, 
 	return shares, cmp.Or(err, bad)
 }
 
-// MarkFirstDestinations notes in the Origins of a named run where it is the first of its series.
-func (m *RunInfo) MarkFirstDestinations(v *catalog.View) error {
-	if m.Series == "" {
-		return nil
-	}
-	m.Origins = m.AllOrigins()
-	for i, name := range m.Attributes()[:len(m.Destinations)] {
-		last, err := m.lastOfSeries(v, name, m.Destinations[i])
-		if err != nil {
-			return err
-		}
-		key := retain.PathKey(m.Destinations[i])
-		origin := m.Origins[key]
-		origin.IsFirst = last == 0
-		m.Origins[key] = origin
-	}
-	return nil
-}
-
 // lastOfSeries returns the last readable revision that ends a run of m's series at a path, or zero.
 func (m *RunInfo) lastOfSeries(v *catalog.View, name, path string) (last int64, _ error) {
 	gaps, err := v.Gaps()
@@ -116,11 +96,8 @@ func differs(v *catalog.View, revision int64, path string, now *catalog.Node, br
 	if err != nil || then == nil {
 		return err == nil, err
 	}
-	operand := func(at int64, top *catalog.Node) Operand {
-		return Operand{Read: func(fn func(*catalog.View) error) error { return fn(v.At(at)) }, At: at, Top: top}
-	}
 	var errWas, errIs error
-	err = Compare(operand(revision, then), operand(latest, now), true, func(p Pair) bool {
+	err = Compare(operandAt(v, revision, then), operandAt(v, latest, now), true, func(p Pair) bool {
 		if p.After == nil || !brings(p.After.Entity) {
 			return true
 		}
@@ -134,4 +111,9 @@ func differs(v *catalog.View, revision int64, path string, now *catalog.Node, br
 		return !changed && errWas == nil && errIs == nil
 	})
 	return changed, cmp.Or(err, errWas, errIs)
+}
+
+// operandAt returns the side of a comparison that has a node at a revision, read through a view.
+func operandAt(v *catalog.View, revision int64, top *catalog.Node) Operand {
+	return Operand{Read: func(fn func(*catalog.View) error) error { return fn(v.At(revision)) }, At: revision, Top: top}
 }

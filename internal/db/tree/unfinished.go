@@ -15,6 +15,31 @@ type UnfinishedRun struct {
 	Destination string
 	// LastFinished is the last readable revision that shows the end of an earlier run or restore, or zero.
 	LastFinished int64
+	lastCommit   catalog.AnnotationID // the run's last mark
+}
+
+// HasChanged reports whether what is at a path differs between the start of the run and the view's revision.
+func (r *UnfinishedRun) HasChanged(v *catalog.View, revision int64, path string) (changed bool, _ error) {
+	first := r.lastCommit.Revision
+	err := v.AnnotationValues(r.lastCommit.Name, func(a *catalog.AttributeRow) bool { // the newest first
+		info, bad := ParseRunInfo(a.Value)
+		isEarlierRun := a.Revision < r.lastCommit.Revision && (bad != nil || info.Finished)
+		if !isEarlierRun {
+			first = min(first, a.Revision)
+		}
+		return !isEarlierRun
+	})
+	before, errBefore := v.LastKeptBefore(first)
+	then, errThen := nodeAt(v.At(before), path)
+	now, errNow := nodeAt(v, path)
+	if err := cmp.Or(err, errBefore, errThen, errNow); err != nil || then == nil || now == nil {
+		return true, err
+	}
+	err = Compare(operandAt(v, before, then), operandAt(v, revision, now), true, func(Pair) bool {
+		changed = true
+		return false
+	})
+	return changed, err
 }
 
 // CutRun is what later run infos remember of a run that was cut short.
@@ -108,11 +133,12 @@ func UnfinishedRuns(v *catalog.View, revision int64) (runs []UnfinishedRun, err 
 			if destination == "" || slices.ContainsFunc(runs, func(run UnfinishedRun) bool { return run.Destination == destination }) {
 				continue
 			}
-			last, err := lastFinished(v, catalog.AnnotationID{Name: row.Name, Revision: cut.Revision})
+			mark := catalog.AnnotationID{Name: row.Name, Revision: cut.Revision}
+			last, err := lastFinished(v, mark)
 			if err != nil {
 				return nil, err
 			}
-			runs = append(runs, UnfinishedRun{destination, last})
+			runs = append(runs, UnfinishedRun{destination, last, mark})
 		}
 	}
 	slices.SortFunc(runs, func(a, b UnfinishedRun) int { return strings.Compare(a.Destination, b.Destination) })

@@ -2,9 +2,15 @@ package compat
 
 import (
 	"bytes"
+	"crypto/sha256"
+	"errors"
+	"fmt"
 	"net/http"
+	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/stardustdb/stardust/internal/base/fileurl"
 )
 
 // checkBranches merges each recorded branch, which must bring exactly the one change that it has left.
@@ -57,6 +63,22 @@ func (p program) checkPartialFile() {
 	p.run("push", "partial.db", "file:partial-bucket")
 	p.checkOutput("unpushed", "cat", "file:partial-bucket", "unpushed.txt")
 	p.checkRevisions("partial.db", "--upstream=file:partial-bucket")
+}
+
+// checkCache brings back a commit that only a URL's cache has.
+func (p program) checkCache() {
+	dir, err := filepath.EvalSymlinks(p.dir)
+	must(p.t, err)
+	url := fileurl.Of(filepath.Join(dir, "url-bucket"), "").String()
+	recorded, err := filepath.Glob(filepath.Join(dir, "url-cache", "stardust", "replicas", "[0-9a-f]*"))
+	must(p.t, err)
+	replicas := filepath.Join(dir, "home", ".cache", "stardust", "replicas")
+	name := fmt.Sprintf("%.16x", sha256.Sum256([]byte(url+"\x00"))) // as that release would name it in this place
+	must(p.t, errors.Join(os.MkdirAll(replicas, 0o700), os.Rename(recorded[0], filepath.Join(replicas, name))))
+	p.checkOutput("second", "cat", url, "docs/note.txt")
+	p.run("check", "--repair", url)
+	p.checkOutput("only the cache has this", "cat", url, "lost.txt")
+	p.checkRevisions(url)
 }
 
 // checkAccounts uses a password, a restricted token and two links.

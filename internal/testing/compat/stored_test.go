@@ -42,6 +42,7 @@ func TestWhatEveryReleaseStoredIsReadAndWritten(t *testing.T) {
 		{"policies", "series.db", program.checkPolicies},
 		{"live replica", "live.db", program.checkLiveReplica},
 		{"partial file", "partial.db", program.checkPartialFile},
+		{"cache of a URL", "url-cache", program.checkCache},
 		{"accounts", "accounts", program.checkAccounts},
 	}
 	path, applied := peertest.Program(t), make(map[string]bool)
@@ -130,7 +131,6 @@ func (p program) checkDatabase(db string, flags ...string) {
 	p.checkOutput(`"color":"red"`, append(flags, "stat", db, "docs/note.txt", "--json")...)
 	p.checkRevisions(db, flags...)
 	p.run(append(flags, "check", db)...)
-	p.run(append(flags, "fast-commits", db, "on")...) // which the manual of 0.12 advises
 	p.write("new.txt", "carried")
 	p.run(append(flags, "put", db, "new.txt", "docs/note.txt")...)
 	p.run(append(flags, "check", db)...)

@@ -21,8 +21,6 @@ type Guard struct {
 	Database, Path string
 	// Stored is the directory that is exported.
 	Stored fs.FS
-	// Unfinished are the destinations whose last import was cut short.
-	Unfinished []string
 	// Imported has the time of the last import into each destination.
 	Imported map[string]time.Time
 	// OwnDirs are the local directories in which the database lives.
@@ -45,23 +43,6 @@ func (g *Guard) check(to string, o *Options) error {
 		return nil
 	}
 	return g.ObjectToEmpty(g.Database+":"+transfer.StoredForm(g.Path), "a new database")
-}
-
-// checkImportFinished objects if the last import at, above or beneath the exported path is unfinished.
-// The export may then write, but not remove: a file that the import had not reached may have no
-// other copy than the local one. g may be nil.
-func (g *Guard) checkImportFinished() error {
-	if g == nil {
-		return nil
-	}
-	for _, destination := range g.Unfinished {
-		_, inside := transfer.Beneath(destination, g.Path)
-		_, around := transfer.Beneath(g.Path, destination)
-		if inside || around {
-			return g.Object(status.CodeUnfinishedRun, "nothing was removed, since the last run into %s is unfinished", transfer.StoredForm(destination))
-		}
-	}
-	return nil
 }
 
 // isNewerThanImport reports whether a local file at a path of the export was modified after the last import

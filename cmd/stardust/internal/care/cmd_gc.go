@@ -138,8 +138,6 @@ the bucket has locked against deletion stay until a later gc.`,
 		ValidArgsFunction: cli.Complete(e, cli.CompleteLocal),
 	}
 	g.addFlags(cmd, "")
-	cmd.Flags().Bool("merge", false, "has no effect")
-	cmd.Flags().Lookup("merge").Hidden = true
 	cli.AgeVar(cmd.Flags(), &g.tombstones, "keep-tombstones", 0, "delete the tombstones of batches after this long; without it they stay")
 	return cmd
 }

@@ -98,26 +98,20 @@ With --gc-every it also frees the space of what FILE has forgotten, as stardust 
 	cmd.Flags().DurationVar(&r.gcEvery, "gc-every", 0, "run gc at the start, and then with pauses of this length")
 	cli.AgeVar(cmd.Flags(), &r.gcKeep, "gc-keep", 24*time.Hour, "with --gc-every, spare what was forgotten less than this long ago")
 	cli.AgeVar(cmd.Flags(), &r.gcTombstones, "gc-keep-tombstones", 0, "with --gc-every, delete tombstones after this long; see gc --help for when that is safe")
-	cmd.Flags().BoolVar(&r.consistent, "consistent", false, "has no effect, since that is the default")
 	cmd.Flags().BoolVar(&e.Keys.Encrypt, "encrypt", false, "refuse a FILE that is not encrypted")
-	for _, name := range []string{"consistent", "encrypt"} {
-		cmd.Flags().Lookup(name).Hidden = true
-	}
 	return cmd
 }
 
 // check refuses arguments and flags that make no sense.
 func (r *replicateCommand) check(cmd *cobra.Command) error {
-	needsLive := r.consistent || r.env.StaleReads || r.keep.Keep != 0
+	needsLive := r.env.StaleReads || r.keep.Keep != 0
 	switch {
 	case open.IsBucket(r.file):
 		return ui.Usagef("%s is a bucket; the database file comes first", ui.Quote(open.Redacted(r.file)))
 	case r.to.File != "":
 		return ui.Usagef("%s is no bucket; name a URL, or a directory that exists", ui.Quote(r.to.Text))
 	case needsLive && !r.live:
-		return ui.Usagef("--stale-reads, --consistent and --keep require --live")
-	case r.consistent && r.env.StaleReads:
-		return ui.Usagef("--consistent and --stale-reads exclude each other")
+		return ui.Usagef("--stale-reads and --keep require --live")
 	case r.keep.Keep == bucketdb.KeepAll:
 		return ui.Usagef("--live fetches content when it is read; --keep takes a size, or read")
 	case r.gcEvery < 0 || r.gcKeep < 0:
@@ -138,14 +132,14 @@ const exitNotExecutable, exitNotFound = 126, 127
 // replicateCommand holds the flags and state of the replicate command. It writes only to standard error: standard output
 // is the program's.
 type replicateCommand struct {
-	env              *cli.Env
-	file             string
-	to               open.Remote
-	pace             followFlags
-	live, consistent bool
-	keep             keepFlag
-	gcEvery, gcKeep  time.Duration
-	gcTombstones     time.Duration // the value for bucketdb.GCOptions.KeepTombstones
+	env             *cli.Env
+	file            string
+	to              open.Remote
+	pace            followFlags
+	live            bool
+	keep            keepFlag
+	gcEvery, gcKeep time.Duration
+	gcTombstones    time.Duration // the value for bucketdb.GCOptions.KeepTombstones
 }
 
 func (r *replicateCommand) run(ctx context.Context, args []string) error {

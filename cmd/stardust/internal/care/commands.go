@@ -10,7 +10,7 @@ import (
 // Commands returns the commands of this package.
 func Commands(e *cli.Env) []*cobra.Command {
 	return []*cobra.Command{
-		newCreateCommand(e), newCompressionCommand(e), newFastCommitsCommand(e), newKeyCommand(e),
+		newCreateCommand(e), newCompressionCommand(e), newKeyCommand(e),
 		newInfoCommand(e), newCheckCommand(e), newBackupCommand(e), newCompactCommand(e),
 		newSalvageCommand(e), newHealCommand(e), newPushCommand(e), newCloneCommand(e),
 		newPullCommand(e), newReplicateCommand(e), newFsckCommand(e), newGCCommand(e),

@@ -34,11 +34,15 @@ func TestAttributesAreReadAsPairsOrAsADocument(t *testing.T) {
 		{"\ufeffclient=acme\rbatch=7", `{"client":"acme","batch":7}`},
 		{"labels=[\n\"a b=c\"\n]\nnote='x\n# y'", `{"labels":["a b=c"],"note":"x\n# y"}`},
 		{`#pages=3 color=#fff`, `{"#pages":3,"color":"#fff"}`},
-		{`e=2.718 zip=01067 total=1.250,50 due=15.06.2090`, `{"e":2.718,"zip":"01067","total":1250.5,"due":"2090-06-15"}`},
+		{`e=2.718 zip=01067 total=1.250,50 due=15.06.2090`, `{"e":2.718,"zip":"01067","total":"1.250,50","due":"15.06.2090"}`},
+		{`sizes=38,40 title=11 September 2001 version=20.10.24`, `{"sizes":"38,40","title":"11 September 2001","version":"20.10.24"}`},
+		{`loss="NaN" owner=Nan`, `{"loss":"NaN","owner":"Nan"}`},
 		{`due="03/04/2026" total='1,250'`, `{"due":"03/04/2026","total":"1,250"}`},
 
-		{`due=03/04/2026`, refused},
-		{`total=1,250`, refused},
+		{`{"accuracy": NaN}`, refused},
+		{`{"losses": [1, -Infinity]}`, refused},
+		{`loss=nan`, refused},
+		{`loss=-inf`, refused},
 		{"client=acme\nsent on=friday", refused},
 		{"client=acme\nchecked\nbatch=7", refused},
 		{"client=acme\nchecked", refused},
@@ -58,7 +62,7 @@ func TestAttributesAreReadAsPairsOrAsADocument(t *testing.T) {
 		{"owner=\xff", refused},
 	} {
 		var got []byte
-		document, err := ParseAttributes(c.typed)
+		document, err := ParseAttributes(&Env{Quiet: true}, c.typed)
 		if err == nil {
 			got, err = document.JSON()
 		}

@@ -40,8 +40,8 @@ type RevisionFlag struct {
 	// copies, it copies all that is beneath them.
 	paths  []string
 	copies bool
-	// Unfinished is the revision, once it was found to lie in the middle of a run into those paths.
-	Unfinished int64
+	// exports says that the command is refused if the revision lies in the middle of a run, unless it was named.
+	exports bool
 }
 
 // Set implements pflag.Value.
@@ -179,6 +179,17 @@ func (r *RevisionFlag) ForCopyOf(path string) *RevisionFlag {
 	return r.ForPaths(path)
 }
 
+// ForExportOf is ForCopyOf for a command that exports from the tree of [RevisionFlag.TreeToExport].
+func (r *RevisionFlag) ForExportOf(path string) *RevisionFlag {
+	r.exports = true
+	return r.ForCopyOf(path)
+}
+
+// TreeToExport returns the tree of a session at the revision. It exports an unfinished run only if a number or a tag was given.
+func (r *RevisionFlag) TreeToExport(s *open.Session) stardust.Tree {
+	return stardust.Tree(core.Tree(s.Tree).WithNamedRevision(reads.IsNumberOrTag(s.DB, r.Text)))
+}
+
 // View returns the database as it was at the revision.
 func (r *RevisionFlag) View(db *stardust.DB, t *ui.Terminal) (view *stardust.Snapshot, err error) {
 	if r == nil {
@@ -208,7 +219,9 @@ func (r *RevisionFlag) WarnIfIncomplete(db *stardust.DB, number int64, t *ui.Ter
 	if r.copies {
 		say = t.Warn
 	}
-	r.warnUnfinished(db, number, say)
+	if !r.exports || reads.IsNumberOrTag(db, r.Text) {
+		r.warnUnfinished(db, number, say)
+	}
 	r.warnRescued(db, number, say)
 	r.warnOfMissedRevision(db, number, say)
 }
@@ -245,9 +258,6 @@ func (r *RevisionFlag) warnUnfinished(db *stardust.DB, number int64, say func(st
 	runs = slices.DeleteFunc(runs, func(run tree.UnfinishedRun) bool {
 		return !slices.ContainsFunc(r.paths, func(path string) bool { return pathsOverlap(CleanPath(path), CleanPath(run.Destination)) })
 	})
-	if len(runs) > 0 {
-		r.Unfinished = number
-	}
 	for len(runs) > 0 { // one line for the destinations of a run
 		last := runs[0].LastFinished
 		var destinations []string

@@ -26,9 +26,8 @@ func newPatchCommand(e *cli.Env) *cobra.Command {
 print all of them: null removes a member, objects merge, anything else replaces.
 
 PATCH is an object in JSON or DUST, or NAME=VALUE pairs as find --where takes them.
-In a pair, a value such as 2026, true or null is JSON. A number such as 1.250,50 and a
-date such as 31.12.2026 are stored as 1250.5 and 2026-12-31. An ambiguous one, such as
-03/04/2026, is refused. Other values are text, and so is a value in double quotes.
+In a pair, a value that is valid JSON, such as 9.5, true or null, is stored as that. Any
+other value is stored as the text that you typed, so write dates as in 2026-12-31.
 Put double quotes around a name that has spaces. - reads PATCH from standard input.`,
 		Example: `  stardust patch notes.stardust todo.txt 'owner=ada year=2026'
   stardust patch notes.stardust todo.txt '{owner ada tags [home urgent]}'
@@ -66,7 +65,7 @@ func readPatch(ctx context.Context, e *cli.Env, text string) (*stardust.Document
 		}
 		text = string(data)
 	}
-	patch, err := cli.ParseAttributes(text)
+	patch, err := cli.ParseAttributes(e, text)
 	return patch, ui.About("the patch", err)
 }
 

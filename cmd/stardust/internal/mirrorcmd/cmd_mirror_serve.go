@@ -115,7 +115,7 @@ server finishes active requests and exits.`,
 	flags.BoolVar(&f.unchecked, "no-verification", false, "do not verify local copies on read")
 	flags.IntVar(&f.requests, "max-requests", 0, "maximum concurrent requests (0: 512)")
 	flags.IntVar(&f.calls, "upstream-calls", 0, "maximum concurrent upstream calls, for GETs, HEADs and writes separately (0: no limit)")
-	flags.Var(cli.ByteRate{&f.bandwidth}, "upstream-bandwidth", "maximum bytes per second to and from the upstream, such as 50MiB (default: no limit)")
+	flags.Var(cli.ByteRate{ByteSize: &f.bandwidth}, "upstream-bandwidth", "maximum bytes per second to and from the upstream, such as 50MiB (default: no limit)")
 	return cmd
 }
 

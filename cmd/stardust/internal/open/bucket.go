@@ -60,11 +60,11 @@ func (o *Opener) openBucket(ctx context.Context, text string, options *stardust.
 }
 
 // openReplica connects the File of a database to --upstream. raw is the store before from has unlocked it.
-func (o *Opener) openReplica(ctx context.Context, db *Database, raw objectstore.Store, from bucketdb.StoreFunc, options *stardust.Options) error {
+func (o *Opener) openReplica(ctx context.Context, db *Database, raw objectstore.Store, from bucketdb.StoreFunc, options *stardust.Options, follows bool) error {
 	at := Remote{Text: o.Upstream}
 	r, err := bucketdb.OpenReplica(ctx, from, bucketdb.ReplicaOptions{
 		Cache: *at.Cache(raw), Path: db.File, Database: *options, OpenFile: o.openWithPrompt, Timeout: o.access(0).StallTimeout(), StaleReads: o.StaleReads,
-		Problem: o.bucketProblem(), Warning: o.bucketWarning(at),
+		Follows: follows, Problem: o.bucketProblem(), Warning: o.bucketWarning(at),
 	})
 	if err == nil {
 		o.adopt(ctx, db, r, raw, r.Close)

@@ -34,6 +34,8 @@ type Opener struct {
 	Bandwidth objectstore.Bandwidth
 	// Outage is nil unless the command waits for a bucket that does not answer.
 	Outage *bucketurl.Outage
+	// Stall is how long a command without an Outage waits for a bucket that sends nothing. Zero means a minute.
+	Stall time.Duration
 	// TakesBuckets lets Read and Write take a bucket's URL in place of a file.
 	TakesBuckets bool
 

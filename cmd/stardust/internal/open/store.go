@@ -48,7 +48,7 @@ func (o *Opener) openStore(ctx context.Context, text, storeURL string, exists bo
 
 // access returns how the flags say that stores are reached. Failed calls are repeated up to retries times.
 func (o *Opener) access(retries objectstore.Retries) bucketurl.Access {
-	return bucketurl.Access{Bandwidth: o.Bandwidth, Outage: o.Outage, Retries: retries, KnownDir: o.KnownDir, StoredURL: o.storedURL}
+	return bucketurl.Access{Bandwidth: o.Bandwidth, Outage: o.Outage, Retries: retries, Stall: o.Stall, KnownDir: o.KnownDir, StoredURL: o.storedURL}
 }
 
 // openURL opens the store at storeURL, which the caller must close. Failed calls are repeated up to retries times.

@@ -66,9 +66,9 @@ separately, as a series. Imports are a series if they have the same host, source
 system and destination. So are repeated puts to one path, and runs with the same --series.
 The rules are also applied to all runs together. A revision stays if either count keeps it.
 
-Without --series, no backup expires of a job that has a new path or host each time. Once
-a destination has more than seven series of one run, forget does its work and exits with
-1. The next job that gets a --series there adopts those runs.
+Without --series, a job whose path or host changes leaves a series behind each time. If
+more than seven in one destination have not run since a later one began there, forget
+does its work, lists them, and exits with 1.
 
 A job that has stopped keeps its last runs. To let them expire, give
 --end-series with the name of the series, with HOST:PATH, or with PATH for all hosts.

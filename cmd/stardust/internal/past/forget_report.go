@@ -15,8 +15,8 @@ import (
 	"github.com/stardustdb/stardust/internal/db/retain"
 )
 
-// maxListedStays bounds the lines about purged data that stays; --json lists all of it.
-const maxListedStays = 20
+// maxListed bounds the lines about purged data that stays, and about a pile; --json lists all.
+const maxListed = 20
 
 // printNotices prints notices about the effects of a forget that the user may not expect.
 func (f *forgetCommand) printNotices(e *cli.Env, report *stardust.PurgeReport) {
@@ -35,42 +35,61 @@ func (f *forgetCommand) printNotices(e *cli.Env, report *stardust.PurgeReport) {
 
 // reportRest lists what a forget could not delete, and returns the error that stands for it. A dry run ignores that error.
 func (f *forgetCommand) reportRest(e *cli.Env, report *stardust.PurgeReport) error {
-	for _, stay := range report.Stays[:min(len(report.Stays), maxListedStays)] {
-		e.Warn("stays: %s", stay.Message)
+	for _, stay := range report.Stays[:min(len(report.Stays), maxListed)] {
+		verb := "stays"
+		if stay.Reason == stardust.StayNamesake || stay.Reason == stardust.StaySetAside {
+			verb = "may stay"
+		}
+		e.Warn("%s: %s", verb, stay.Message)
 	}
 	for _, pile := range report.Piles {
-		e.Warn("%d imports into %s cannot expire, since each came from another path, disk or host. "+
-			"If they are one job that has no name yet, add --series NAME to its import, which then adopts them. Otherwise tag those that you want to keep, or let them expire with: %s",
-			pile.Series, ui.Quote(pile.Destination), f.commandLineWith("--end-series", idsOfSingleRuns(report.Series, pile.Destination)...))
+		f.reportPile(e, report.Series, pile)
 	}
 	switch {
-	case len(report.Stays) > maxListedStays:
-		return fmt.Errorf("the purge is done, but some of the data stays in %d other places; --json lists all", len(report.Stays))
 	case len(report.Stays) > 0:
-		return errors.New("the purge is done, but some of the data stays in " + ui.Plural(int64(len(report.Stays)), "other place", "other places") +
-			"; purge what stays too, if it must go")
+		return staysError(report.Stays)
 	case len(report.Piles) > 0:
-		return errors.New("the rules were applied, but some backups cannot expire without --series")
+		return errors.New("the rules were applied, but some backups cannot expire until you end their series")
 	}
 	return nil
 }
 
-// idsOfSingleRuns returns the ids that end the unnamed series of one run in a destination, and no other series.
-func idsOfSingleRuns(all []stardust.Series, destination string) (ids []string) {
-	hasOthers := false
+// staysError returns the error of a purge that has left something.
+func staysError(stays []stardust.Stay) error {
+	verb, advice := "may stay", "purge that too, if it must go"
+	if slices.ContainsFunc(stays, func(s stardust.Stay) bool { return s.Reason == stardust.StayShared || s.Reason == stardust.StayUnnamed }) {
+		verb, advice = "stays", "purge what stays too, if it must go"
+	}
+	if len(stays) > maxListed {
+		advice = "--json lists all"
+	}
+	return fmt.Errorf("the purge is done, but some of the data %s in %s; %s", verb, ui.Plural(int64(len(stays)), "other place", "other places"), advice)
+}
+
+// reportPile lists the series of a pile, and the commands that end it.
+func (f *forgetCommand) reportPile(e *cli.Env, all []stardust.Series, pile stardust.Pile) {
+	e.Warn("%d series of imports into %s cannot expire, since a later one from another path, disk or host has followed each:", pile.Series, ui.Quote(pile.Destination))
+	var ids []string
+	others := 0
 	for _, s := range all {
 		switch {
-		case s.Destination != destination || s.Name != "":
-		case s.Runs == 1:
-			ids = append(ids, s.ID)
+		case s.Destination != pile.Destination || s.Name != "":
+		case !s.Piled:
+			others++
 		default:
-			hasOthers = true
+			if ids = append(ids, s.ID); len(ids) <= maxListed {
+				e.Warn("  %s, last in revision %d at %s", e.Name(s.ID), s.Newest, s.NewestTime.Local().Format(time.DateTime))
+			}
 		}
 	}
-	if hasOthers {
-		return ids
+	if len(ids) > maxListed {
+		e.Warn("  and %d more, which --json lists", len(ids)-maxListed)
 	}
-	return []string{destination}
+	if len(ids) > maxListed && others <= 1 { // the one that has followed them begins again with its next run
+		ids = []string{pile.Destination}
+	}
+	e.Warn("If one of them is the only backup of something, first keep it with %s. If they are one job, add --series NAME to its import. Then let them expire with: %s",
+		ui.Command("tag", f.file, "NAME", "--at", "REVISION"), f.commandLineWith("--end-series", ids...))
 }
 
 // didOrWould returns what the command did, or in a dry run what it would do.

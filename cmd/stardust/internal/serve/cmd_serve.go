@@ -22,6 +22,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/gateway/dbstore"
 	"github.com/stardustdb/stardust/gateway/s3"
+	"github.com/stardustdb/stardust/internal/base/silence"
 	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/gateway/accounts"
 	"github.com/stardustdb/stardust/internal/gateway/grant"
@@ -244,6 +245,7 @@ func newSites(ctx context.Context, e *cli.Env, files []string, f *Flags, people 
 	if e.Upstream != "" && len(files) > 1 {
 		return nil, token, end, ui.Usagef("--upstream is for one database")
 	}
+	e.Stall = silence.RequestLimit
 	var names []string
 	named := make(map[string]*stardust.DB)
 	for _, file := range files {

@@ -2,7 +2,6 @@ package transfer
 
 import (
 	"context"
-	"fmt"
 	"path/filepath"
 	"sync"
 
@@ -34,8 +33,11 @@ Identical files are left alone. Files that differ are reported, or overwritten w
 outside DIR. --dry-run prints what would change. It may miss that two names collide on a
 disk that ignores case; the export reports the pair, and get fetches the second.
 
---delete makes DIR match PATH exactly. If some file could not be exported, or if the last
-import into PATH is unfinished, it removes only what a file has replaced. It never removes
+If PATH has changes of an import that was interrupted or still runs, the export is refused,
+unless --at gives a number or a tag. The message names the last finished revision.
+
+--delete makes DIR match PATH exactly. If some file could not be exported, it removes only
+what a file has replaced. It never removes
 the database, its key files, or anything on another file system. Excluded files are not written, and
 are removed only with --delete-excluded. It warns if it removes files that are newer than
 the last import, so try --dry-run first.
@@ -67,7 +69,7 @@ To restore a machine, run it as root with --preserve all --numeric-ids.`,
 			if len(args) == 3 {
 				path = cli.CleanPath(args[1])
 			}
-			return e.Read(cmd.Context(), args[0], at.ForCopyOf(path), func(s *open.Session) (err error) {
+			return e.Read(cmd.Context(), args[0], at.ForExportOf(path), func(s *open.Session) (err error) {
 				if options.Exclude, err = exclude.relativeTo(&e.Terminal, args[len(args)-1], localname.Unescape(path), cli.ExistsBelowFunc(s, path)); err != nil {
 					return err
 				}
@@ -75,16 +77,13 @@ To restore a machine, run it as root with --preserve all --numeric-ids.`,
 				options.Preserve = keep.Preserve
 				options.KeyFiles = append([]string{e.Keys.PassphraseFile}, e.Keys.IdentityFiles...)
 				options.Source, options.Guards.OwnDirs = open.Redacted(args[0]), databaseDirs(e, args[0])
-				options.Guards.AllowUnfinished = at.Unfinished == 0 // --at has named any such run by its number
+				s.Tree = at.TreeToExport(s)
 				if e.UsesBucket(args[0]) {
 					defer collectGarbageSooner()()
 				}
 				err = flags.runExport(cmd.Context(), e, s, path, args[len(args)-1], &options)
-				switch {
-				case status.HasCode(err, stardust.CodeOwnDirectory):
+				if status.HasCode(err, stardust.CodeOwnDirectory) {
 					return ui.Usagef("%s", ui.Explain(err))
-				case status.HasCode(err, stardust.CodeUnfinishedRun):
-					return fmt.Errorf("nothing was removed, since that run is unfinished; --at %d removes the local files that it lacks anyway", at.Unfinished)
 				}
 				return err
 			})

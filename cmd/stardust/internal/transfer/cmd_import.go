@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -59,7 +58,8 @@ func newImportCommand(e *cli.Env) *cobra.Command {
 		Long: `Copy the contents of the local directory DIR into the database directory PATH (the
 root by default). FILE and PATH are created if missing. DIR may also be a single
 file. A new PATH that also exists on the local disk may be meant as a second source,
-so create that one with stardust mkdir.
+so create that one with stardust mkdir. So may a PATH that the last import has filled from
+the local PATH: to give it another source, add --series.
 
 With --into PATH, every argument after FILE is a source. Each is stored at its own path
 below PATH, so /etc becomes PATH/etc. If one source is missing, the others are still
@@ -103,7 +103,7 @@ other extended attributes, such as access lists).`,
 				}
 			}
 			if !cmd.Flags().Changed("into") {
-				if err := checkSecondSource(cmd.Context(), e, args[0], args[1], cli.OptionalArgument(args, 2)); err != nil {
+				if err := im.checkSecondSource(cmd.Context(), e, args[0], args[1], cli.OptionalArgument(args, 2)); err != nil {
 					return err
 				}
 				return im.run(cmd.Context(), e, args[0], oneSource(args[1], cli.CleanPath(cli.OptionalArgument(args, 2))))
@@ -183,7 +183,13 @@ func (im *importFlags) run(ctx context.Context, e *cli.Env, file string, list *s
 	if err != nil {
 		return err
 	}
-	if err = failedFilesError(report); err != nil && im.detailed {
+	for _, doubt := range list.doubts {
+		e.Warn("%v", doubt)
+	}
+	if err = failedFilesError(report); err == nil && len(list.doubts) > 0 {
+		err = errors.New("everything else is done, but " + ui.Plural(int64(len(list.doubts)), "exclusion has", "exclusions have") + " two readings")
+	}
+	if err != nil && im.detailed {
 		return ui.Partial(err)
 	}
 	return err
@@ -335,7 +341,7 @@ func (im *importFlags) guards(e *cli.Env, file string) stardust.Guards {
 // or export.
 func isGuardRefusal(err error) bool {
 	e, ok := errors.AsType[*stardust.Error](err)
-	return ok && e.Code != stardust.CodeUnfinishedRun && slices.Contains(transfer.GuardCodes(), e.Code)
+	return ok && slices.Contains(transfer.GuardCodes(), e.Code)
 }
 
 // databaseDirs returns the local directories in which a command's database lives, without links in their
@@ -365,6 +371,8 @@ type sourceList struct {
 	shared  bool
 	sources []stardust.ImportSource
 	err     error // why the sources cannot be imported
+	// doubts are about patterns that may not have been meant as they were applied. The import fails with them after its work.
+	doubts []error
 }
 
 // oneSource returns the sources of "import FILE DIR PATH".
@@ -380,27 +388,4 @@ func sourcesUnder(into string, locals []string) *sourceList {
 		err = ui.Usagef("%s", ui.Explain(err))
 	}
 	return &sourceList{into: into, shared: true, sources: sources, err: err}
-}
-
-// checkSecondSource refuses "import FILE DIR PATH" if PATH was probably meant as a second source, as for tar: it names
-// something else on the local disk, and nothing in the database. A DIR that ends in PATH, as /mnt/snapshot/home ends
-// in /home, is a copy of that.
-func checkSecondSource(ctx context.Context, e *cli.Env, file, dir, path string) error {
-	source, errSource := os.Stat(dir)
-	other, errOther := os.Stat(path)
-	if errSource != nil || errOther != nil || os.SameFile(source, other) || cli.CleanPath(path) == "" || cli.CheckNotDirectory(e, file) != nil {
-		return nil
-	}
-	if full, _ := filepath.Abs(dir); filepath.IsAbs(path) && strings.HasSuffix(full, filepath.Clean(path)) {
-		return nil
-	}
-	return e.ReadOrNothing(ctx, file, func(s *open.Session) error {
-		if _, err := nodes.Resolve(s.Tree, cli.CleanPath(path)); !errors.Is(err, stardust.StatusNotFound) {
-			return nil // the import reports any other error
-		}
-		destination := cli.AbsolutePath(cli.CleanPath(path))
-		return ui.Usagef("%s would be stored as %s, and the local %s would not be imported; to import both, add --into /; "+
-			"if %[2]s is where it should go, first run %[4]s",
-			ui.Quote(dir), ui.Quote(destination), ui.Quote(path), ui.Command("mkdir", "-p", open.Redacted(file), destination))
-	})
 }

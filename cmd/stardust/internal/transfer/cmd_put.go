@@ -73,7 +73,7 @@ closed too. To store an empty file, redirect with </dev/null.`,
 		Args:    cli.RequireArguments(2, -1),
 		GroupID: cli.GroupTransfer,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			err := p.parseAttributes()
+			err := p.parseAttributes(e)
 			if err != nil {
 				return ui.Usagef("--attributes: %s", ui.Explain(err))
 			}
@@ -101,12 +101,12 @@ closed too. To store an empty file, redirect with </dev/null.`,
 	return cmd
 }
 
-// ParseAttributes sets p.attributes from the flag.
-func (p *putFlags) parseAttributes() (err error) {
+// parseAttributes sets p.attributes from the flag.
+func (p *putFlags) parseAttributes(e *cli.Env) (err error) {
 	if strings.Join(p.attributesText, "") == "" {
 		return nil
 	}
-	p.attributes, err = cli.ParseAttributes(p.attributesText...)
+	p.attributes, err = cli.ParseAttributes(e, p.attributesText...)
 	return err
 }
 

@@ -32,8 +32,8 @@ when unpacked. Use export or get to restore holes.`,
 			if e.OutTerminal {
 				return errors.New("standard output is a terminal; send the archive to a file or a pipe")
 			}
-			return e.Read(ctx, args[0], at.ForCopyOf(cli.OptionalArgument(args, 1)), func(s *open.Session) error {
-				return s.Tree.ExportTar(ctx, cli.CleanPath(cli.OptionalArgument(args, 1)), e.Out, &keep.Preserve)
+			return e.Read(ctx, args[0], at.ForExportOf(cli.OptionalArgument(args, 1)), func(s *open.Session) error {
+				return at.TreeToExport(s).ExportTar(ctx, cli.CleanPath(cli.OptionalArgument(args, 1)), e.Out, &keep.Preserve)
 			})
 		},
 		ValidArgsFunction: cli.Complete(e, cli.CompleteFile, cli.CompletePath),

@@ -82,7 +82,7 @@ When interrupted, watch finishes the batch, stores pending changes, and exits wi
 		RunE: func(cmd *cobra.Command, args []string) error {
 			w.file, w.from, w.into = args[0], args[1], cli.CleanPath(cli.OptionalArgument(args, 2))
 			w.acceptSwappedArguments(len(args))
-			if err := checkSecondSource(cmd.Context(), e, w.file, w.from, cli.OptionalArgument(args, 2)); err != nil {
+			if err := w.checkSecondSource(cmd.Context(), e, w.file, w.from, cli.OptionalArgument(args, 2)); err != nil {
 				return err
 			}
 			return w.watch(cmd.Context(), e)

@@ -101,7 +101,11 @@ func (p *patterns) read(name string, from io.Reader) error {
 	}
 	lines, err := ignore.Lines(data)
 	for i, line := range lines {
-		p.list = append(p.list, pattern{text: line, where: fmt.Sprintf("%s, line %d", name, i+1)})
+		text, err := ignore.ExpandVariables(line, os.Getenv)
+		if err != nil {
+			return fmt.Errorf("line %d: %w", i+1, err)
+		}
+		p.list = append(p.list, pattern{text: text, where: fmt.Sprintf("%s, line %d", name, i+1)})
 	}
 	p.excludes = true
 	return err
@@ -206,7 +210,7 @@ type sharedPattern struct {
 }
 
 // applyShared distributes the command line's patterns to the sources of an import with --into. A
-// full path means that path alone; every other pattern holds in each source.
+// full path means that path alone; every other pattern holds in each source. It refuses an import that is left without a source.
 func (p *patterns) applyShared(t *ui.Terminal, list *sourceList) error {
 	if len(p.list) == 0 {
 		return nil
@@ -227,6 +231,10 @@ func (p *patterns) applyShared(t *ui.Terminal, list *sourceList) error {
 	for i := range list.sources {
 		list.sources[i].Exclude = list.patternsFor(t, &list.sources[i], &tops[i], all)
 	}
+	isLeft := func(s stardust.ImportSource) bool { return !s.Excluded && open.Exists(s.Local) }
+	if slices.ContainsFunc(list.sources, func(s stardust.ImportSource) bool { return s.Excluded }) && !slices.ContainsFunc(list.sources, isLeft) {
+		return errors.New("nothing was imported, since the patterns leave no source")
+	}
 	for _, one := range all {
 		switch {
 		case one.doubt != nil && !(one.applies && errors.Is(one.doubt, ignore.ErrOutside)):
@@ -246,6 +254,12 @@ func (l *sourceList) patternsFor(t *ui.Terminal, s *stardust.ImportSource, top *
 	var by *pattern // the last pattern that names the source itself
 	for i := range all {
 		one := &all[i]
+		if one.full != nil && top.MeansInside(one.text) {
+			lines, one.applies = append(lines, one.text), true
+			l.doubts = append(l.doubts, one.describe(fmt.Errorf("pattern %s: with --into this is a full path, which does not exist, so %s was left out instead; "+
+				"write .%[1]s for that, or the full path of what you mean", one.text, ui.Quote(filepath.Join(s.Local, one.text)))))
+			continue
+		}
 		within, itself := one.resolveInSource(top, names)
 		lines = append(lines, within...)
 		if itself {

@@ -104,7 +104,7 @@ func (t *transferFlags) summarize(ctx context.Context, e *cli.Env, verb, where s
 		if failed := e.PrintJSON(newTransferOutcome(r)); failed != nil {
 			return failed
 		}
-	} else if err == nil || status.HasCode(err, stardust.CodeUnfinishedRun) {
+	} else if err == nil {
 		rare := ""
 		if r.Moved > 0 {
 			rare += fmt.Sprintf("%d moved, ", r.Moved)

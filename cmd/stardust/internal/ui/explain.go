@@ -82,6 +82,8 @@ func explainStatus(e *stardust.Error) string {
 	switch {
 	case e.Code == stardust.CodeNameTaken:
 		text = "something else has that name already"
+	case e.Code == stardust.CodeUnfinishedRun:
+		text = strings.Replace(text, ", name revision ", ", add --at ", 1)
 	case (e.Code == stardust.CodeKeyRequired || e.Code == stardust.CodeWrongKey) && e.Err != nil:
 		text = Explain(e.Err)
 	case (e.Code == stardust.CodeLogMissing || errors.Is(e.Err, container.ErrTruncated)) && e.Err != nil && text != "":

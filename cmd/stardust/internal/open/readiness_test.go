@@ -27,14 +27,12 @@ func TestASilentBucketIsNoticedWithinAMinute(t *testing.T) {
 		store := new(silentStore)
 		db := &Database{bucket: store}
 		defer db.Close()
-		tracking, restart := context.WithCancel(t.Context())
-		db.restartTracking.Store(&restart)
 		behind := db.WatchBucket(t.Context())
 		for i, silent := range []bool{false, true, false, true, true, false} {
 			store.silent.Store(silent)
 			<-time.After(41 * time.Second)
-			if behind() != silent || (tracking.Err() != nil) != (i >= 2) {
-				t.Fatalf("step %d: behind is %v, and tracking has %v", i, behind(), tracking.Err())
+			if behind() != silent {
+				t.Fatalf("step %d: behind is %v", i, behind())
 			}
 		}
 	})
