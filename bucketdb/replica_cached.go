@@ -4,19 +4,17 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"os"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/bucketdb/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/internal/base/system"
 	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// openCached opens the replica in the first free slot of the cache. It waits for no other process, except for one that is
-// cloning the database.
+// openCached opens the replica in the first free slot of the cache. It waits for no other process, except for one whose
+// clone of the database makes progress.
 func (r *Replica) openCached(ctx context.Context) error {
 	o, cache := &r.options, &r.options.Cache
 	store, err := r.openCheckedStore(ctx, nil)
@@ -24,12 +22,8 @@ func (r *Replica) openCached(ctx context.Context) error {
 		return err
 	}
 	r.openStore = func(context.Context, *stardust.DB) (objectstore.Store, error) { return store, nil }
-	if !cache.makeDir() {
-		cache.Dir, err = system.MkdirTemp("stardust-")
-		r.hasTemporaryCache = cache.makeDir()
-	}
-	if err != nil {
-		return fmt.Errorf("no cache directory can be written (that is taken from XDG_CACHE_HOME or HOME), and %w", err)
+	if r.hasTemporaryCache, err = cache.makeDirAnywhere(); err != nil {
+		return err
 	}
 	o.Database, r.cacheLimit = *cachedReplicaOptions(o.Database, store), cache.sizeLimit(o.CacheSize)
 	for number := 0; r.unlockSlot == nil && err == nil; number++ {
@@ -38,9 +32,9 @@ func (r *Replica) openCached(ctx context.Context) error {
 	if err != nil {
 		return cmp.Or(ctx.Err(), err)
 	}
-	r.upkeep = startUpkeep(ctx, r, store)
-	origin, _, err := (*core.DB)(r.DB).Replica().Origin(ctx)
-	if err == nil && cache.stillHasLostCommits(ctx, store, bucketformat.Identity(origin.Identity).String()) {
+	identity, err := identityOf(ctx, r.DB)
+	r.upkeep = startUpkeep(ctx, r, store, identity)
+	if err == nil && cache.stillHasLostCommits(ctx, store, identity) {
 		o.Warning(ErrLostCommits)
 	}
 	return err
@@ -55,6 +49,7 @@ func (r *Replica) trySlot(ctx context.Context, store objectstore.Store, s slot) 
 	if err != nil {
 		return err
 	}
+	_ = os.RemoveAll(s.cloneDir()) // a killed process may have left it
 	r.slot, r.Path = s, s.replicaPath()
 	err = r.openSlot(ctx, store)
 	if err == nil {
@@ -86,7 +81,10 @@ func (r *Replica) openSlot(ctx context.Context, store objectstore.Store) error {
 	if !needsAnother(err) {
 		return err
 	}
-	lock, err := cache.lock(ctx)
+	lock, err := cache.lockUnlessStalled(ctx)
+	if errors.Is(err, errLockStalled) {
+		return r.cloneSlot(ctx, store)
+	}
 	if err != nil {
 		return err
 	}
@@ -104,7 +102,12 @@ func (r *Replica) openSlot(ctx context.Context, store objectstore.Store) error {
 			return err
 		}
 	}
-	if err := cache.recloneReplica(ctx, store, r.slot, r.cacheLimit, &r.options); err != nil {
+	return r.cloneSlot(ctx, store)
+}
+
+// cloneSlot replaces the replica in r.slot with a new clone, and opens it.
+func (r *Replica) cloneSlot(ctx context.Context, store objectstore.Store) error {
+	if err := r.options.Cache.recloneReplica(ctx, store, r.slot, r.cacheLimit, &r.options); err != nil {
 		return err
 	}
 	r.Cloned = true
@@ -179,7 +182,7 @@ func (r *Replica) closeCached() error {
 		r.unlockSlot = nil
 	}
 	if r.hasTemporaryCache {
-		return os.RemoveAll(r.options.Cache.Dir)
+		return os.RemoveAll(r.options.Cache.root())
 	}
 	return nil
 }

@@ -84,6 +84,13 @@ func newestReplica(slots []slot) (path string) {
 	return path
 }
 
+// cloneDirPrefix begins the name of the directory in which a slot's next replica is cloned.
+const cloneDirPrefix = "next-"
+
+func (s slot) cloneDir() string {
+	return filepath.Join(filepath.Dir(s.dir), cloneDirPrefix+filepath.Base(s.dir))
+}
+
 func (s slot) replicaPath() string { return replicaPathIn(s.dir) }
 
 // tryLock takes the slot until unlock is called or the process ends. It returns system.ErrLocked for a slot in use.

@@ -52,19 +52,22 @@ type slotUpkeep struct {
 	own      slot
 	live     *DB
 	store    objectstore.Store
-	limit    int64 // bytes for all slots together
+	identity string // of the database
+	limit    int64  // bytes for all slots together
 	siblings *siblingFiles
 
 	stop context.CancelFunc
 	work sync.WaitGroup
 	// leftBytes is the cache's size after the idle slots were last shrunk, if that was still too large.
 	leftBytes int64
+	// obeyedMark is the last value of the machine's mark of purges for which the slot has caught up.
+	obeyedMark int64
 }
 
 // startUpkeep makes the replica read from the other slots, and share the limit with them. The caller calls close, in place of
 // closing the replica.
-func startUpkeep(ctx context.Context, r *Replica, store objectstore.Store) *slotUpkeep {
-	u := &slotUpkeep{cache: &r.options.Cache, own: r.slot, live: r.live.Load(), store: store, limit: r.cacheLimit}
+func startUpkeep(ctx context.Context, r *Replica, store objectstore.Store, identity string) *slotUpkeep {
+	u := &slotUpkeep{cache: &r.options.Cache, own: r.slot, live: r.live.Load(), store: store, identity: identity, limit: r.cacheLimit}
 	reading := cachedReplicaOptions(stardust.Options{ReadOnly: true}, store)
 	u.siblings = &siblingFiles{cache: u.cache, own: u.own, options: reading, bySlot: make(map[slot]siblingFile)}
 	share := &replica.Share{Bound: u.ownBound}
@@ -73,6 +76,7 @@ func startUpkeep(ctx context.Context, r *Replica, store objectstore.Store) *slot
 	}
 	u.live.live.fetcher.PreferNearby(u.siblings)
 	u.live.live.fetcher.Keeper().SetShare(share)
+	(*core.DB)(r.DB).Engine().WipeCopies.Store(new(u.wipeCopies))
 	ctx, u.stop = context.WithCancel(context.WithoutCancel(ctx))
 	u.work.Go(func() { u.run(ctx) })
 	return u
@@ -90,7 +94,7 @@ func (u *slotUpkeep) run(ctx context.Context) {
 		if u.excessBytes() > 0 {
 			u.live.live.fetcher.Keeper().Wake() // another slot may have grown
 		}
-		if err := u.tidyIdleSlots(ctx, noteWipe(ctx, u.own, u.live.DB)); err != nil && ctx.Err() == nil {
+		if err := errors.Join(u.obeyMark(ctx), u.tidyIdleSlots(ctx, u.noteOwnWipe(ctx))); err != nil && ctx.Err() == nil {
 			u.live.live.bucket.ReportProblem(err)
 			pausedUntil = look + looksPerMinute
 		}
@@ -102,8 +106,11 @@ func (u *slotUpkeep) close(closeFile func()) {
 	ctx := context.Background()
 	u.stop()
 	u.work.Wait()
+	if u.live.live.IsReachable() {
+		_ = u.obeyMark(ctx) // after a failure, whoever next uses the cache wipes this slot
+	}
 	wipeIfNeeded(ctx, u.live.DB)
-	lastPurge := noteWipe(ctx, u.own, u.live.DB)
+	lastPurge := u.noteOwnWipe(ctx)
 	closeFile()
 	u.siblings.closeAll()
 	if !u.live.live.IsReachable() {
@@ -190,7 +197,8 @@ func (u *slotUpkeep) tidy(ctx context.Context, s slot, excess int64) error {
 	if s.isTrusted() {
 		err = u.updateIdle(ctx, s, excess)
 	}
-	if err == nil || ctx.Err() != nil || !mayBeCausedByReplica(err) {
+	isTooSlow := errors.Is(err, context.DeadlineExceeded) // if the bucket is silent, the deletion fails too
+	if err == nil || ctx.Err() != nil || !isTooSlow && !mayBeCausedByReplica(err) {
 		return err
 	}
 	limited := silence.WithLimit(ctx, upkeepPatience)

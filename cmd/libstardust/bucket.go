@@ -51,7 +51,7 @@ func (o *sharedDatabase) openURL(ctx context.Context, url string, options *docum
 		unlistCache()
 		return openingError(ctx, url, err)
 	}
-	unlistSlot := hideDirectoryFromForks(filepath.Dir(opened.Path)) // it is elsewhere if the user has no cache
+	unlistSlot := hideDirectoryFromForks(filepath.Dir(opened.Path)) // it is elsewhere if the cache cannot be written
 	o.db, o.bucket, o.url, o.dir, o.downloads = opened.DB, opened, redact.URL(url), filepath.Dir(opened.Path), true
 	o.end = func() error {
 		defer unlistCache()

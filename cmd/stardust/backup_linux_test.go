@@ -299,12 +299,14 @@ func TestAFullCacheIsNamedAndLosesNothing(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = syscall.Unmount(cache, syscall.MNT_DETACH) })
 	shell(t, dir, "stardust create file:bucket; stardust import file:bucket src")
+	saveFiles(t, dir, map[string]string{"src/larger than the disk": string(noise.Bytes(2, 12<<20))})
+	shell(t, dir, "stardust import file:bucket src")
 	saveFiles(t, dir, map[string]string{"src/large": string(noise.Bytes(1, 12<<20))})
-	for _, before := range []string{"true", "cat /dev/zero >cache/filler || true", "rm -r cache/stardust; cat /dev/zero >>cache/filler || true"} {
-		said := shell(t, dir, before+"; if stardust import file:bucket src; then exit 1; fi")
-		if !strings.Contains(said, "is full; make room there, or name another with XDG_CACHE_HOME") {
-			t.Errorf("after %s: %s", before, said)
-		}
+	// With only the room that its own content leaves, the cache may or may not get by.
+	shell(t, dir, "cat /dev/zero >cache/filler || true; stardust import file:bucket src || true")
+	said := shell(t, dir, "rm -r cache/stardust; cat /dev/zero >>cache/filler || true; if stardust import file:bucket src; then exit 1; fi")
+	if !strings.Contains(said, "is full; make room there, or name another with XDG_CACHE_HOME") {
+		t.Errorf("on a full disk: %s", said)
 	}
 	shell(t, dir, `
 		export XDG_CACHE_HOME=$PWD/roomy

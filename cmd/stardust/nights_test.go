@@ -232,9 +232,9 @@ func (n *nights) mayPurge(machine, db string) {
 	}
 	top := tops[n.random.IntN(len(tops))]
 	code, _, said := n.try(machine, "forget", db, "--path", "/"+machine+"/"+top, "--compact")
-	// A file in the trash has earlier versions where it came from, and a replay leaves the diverged file.
-	mayStay := top == ".Trash" || strings.Contains(said, "was set aside")
-	if code != 0 && (!mayStay || !strings.Contains(said, "the purge is done, but some of the data stays in")) {
+	// A file in the trash has earlier versions where it came from. A replay leaves the diverged file, and the cache keeps lost commits.
+	mayStay := top == ".Trash" || strings.Contains(said, "was set aside") || strings.Contains(said, "the cache has a copy")
+	if code != 0 && (!mayStay || !strings.Contains(said, "the purge is done, but some of the data ")) {
 		n.failf("stuck: exit code %d", code)
 	}
 	n.drop(machine, top, n.backupsOf(machine))

@@ -187,9 +187,14 @@ func (s *Store) evictIfDiskIsFull() {
 }
 
 // storeOwnChunk appends a record that this draft owns, unless the database file has an intact record of the chunk.
-func (d *Draft) storeOwnChunk(ctx context.Context, name digest.Digest, data []byte) (c draftChunk, err error) {
+func (d *Draft) storeOwnChunk(ctx context.Context, name digest.Digest, data []byte) (draftChunk, error) {
+	return d.storeChunkRetaining(ctx, name, data, d.retainRecord)
+}
+
+// storeChunkRetaining is like storeOwnChunk, but calls retain with the row of a chunk that the file has already.
+func (d *Draft) storeChunkRetaining(ctx context.Context, name digest.Digest, data []byte, retain func(*catalog.Chunk)) (c draftChunk, err error) {
 	c = draftChunk{digest: name, size: int64(len(data))}
-	if c.existing, err = d.store.findExistingChunk(ctx, name, data, d.retainRecord); err == nil && c.hasOwnRecord() {
+	if c.existing, err = d.store.findExistingChunk(ctx, name, data, retain); err == nil && c.hasOwnRecord() {
 		c.isNew = c.existing.state == chunkAbsent
 		c.location, err = d.newRecord(name, data)
 	}

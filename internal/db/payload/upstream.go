@@ -260,8 +260,7 @@ func (p *spiller) storeChunk(ctx context.Context, d *Draft, name digest.Digest, 
 	if d.spillPool.Swap(p.pool) == nil {
 		p.openDrafts.Add(1)
 	}
-	isNew, err := p.pool.addSpilledChunk(ctx, name, data)
-	return draftChunk{digest: name, size: size, existing: existingChunk{state: chunkIntact}, isNew: isNew, spilled: true}, err
+	return p.pool.addSpilledChunk(ctx, d, name, data)
 }
 
 // reserveUnspilled counts size bytes of draft d toward MaxUncommittedBytes, and reports whether they fit. One draft
@@ -278,16 +277,18 @@ func (p *spiller) reserveUnspilled(d *Draft, size int64) bool {
 	return true
 }
 
-// addSpilledChunk adds a chunk to d, which is the spiller's pool. If two uploads add the same chunk, each stores
-// it, so that neither depends on the other's success. The commit frees the second record.
-func (d *Draft) addSpilledChunk(ctx context.Context, name digest.Digest, data []byte) (isNew bool, _ error) {
-	c, err := d.storeOwnChunk(ctx, name, data)
-	if err == nil && c.hasOwnRecord() {
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		d.chunks = append(d.chunks, c)
+// addSpilledChunk adds a chunk of owner to d, which is the spiller's pool, and returns it as owner sees it. If two uploads add
+// the same chunk, each stores it, so that neither depends on the other's success. The commit frees the second record.
+// A chunk that the file has already is retained by owner, which can thus recover it after a forget.
+func (d *Draft) addSpilledChunk(ctx context.Context, owner *Draft, name digest.Digest, data []byte) (draftChunk, error) {
+	c, err := d.storeChunkRetaining(ctx, name, data, owner.retainRecord)
+	if err != nil || !c.hasOwnRecord() {
+		return c, err
 	}
-	return c.isNew, err
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.chunks = append(d.chunks, c)
+	return draftChunk{digest: name, size: c.size, existing: existingChunk{state: chunkIntact}, isNew: c.isNew, spilled: true}, nil
 }
 
 // commitAndEvict commits the pool, and evicts content to free space for EvictIntervalBytes more bytes. It does nothing

@@ -3,7 +3,9 @@ package replica
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 
+	"github.com/stardustdb/stardust/internal/base/system"
 	"github.com/stardustdb/stardust/internal/db/commit"
 	"github.com/stardustdb/stardust/internal/db/payload"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
@@ -15,12 +17,16 @@ const (
 	mostStep  = 128 << 20
 )
 
-// BoundWrites keeps the content of a file whose commits go upstream within about limit bytes
-// also while uploads are under way; see [payload.SpillOptions]. It does nothing if the Keeper evicts
+// BoundWrites keeps the content of a file whose commits go upstream within about limit bytes,
+// and within half of the disk's room, also while uploads are under way; see [payload.SpillOptions]. It does nothing if the Keeper evicts
 // nothing, and is called at most once.
 func (k *Keeper) BoundWrites(limit int64) {
 	if k == nil || k.evictor == nil || limit <= 0 {
 		return
+	}
+	if free, known := system.FreeSpace(filepath.Dir(k.db.Path())); known {
+		used, _ := k.db.parts.Heap.Used() // trim reports that error
+		limit = min(limit, (used+int64(free))/2)
 	}
 	step := min(max(limit/2, leastStep), mostStep)
 	k.db.parts.Payloads.SetSpill(payload.SpillOptions{

@@ -148,7 +148,7 @@ var errCacheGone = errors.New("the cache was deleted while this command used it;
 
 // fullCacheError says what to do about a cache without room.
 func fullCacheError(err error) error {
-	dir := bucketurl.ReplicasDir() // without a cache directory, the error names the temporary one
+	dir := bucketurl.ReplicasDir()
 	return fmt.Errorf("the cache in %s is full; make room there, or name another with XDG_CACHE_HOME: %s", ui.Quote(dir), ui.Explain(err))
 }
 

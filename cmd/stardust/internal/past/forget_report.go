@@ -46,7 +46,7 @@ func (f *forgetCommand) reportRest(e *cli.Env, report *stardust.PurgeReport) err
 		f.reportPile(e, report.Series, pile)
 	}
 	switch {
-	case len(report.Stays) > 0:
+	case slices.ContainsFunc(report.Stays, func(s stardust.Stay) bool { return s.Reason != stardust.StayInUse }):
 		return staysError(report.Stays)
 	case len(report.Piles) > 0:
 		return errors.New("the rules were applied, but some backups cannot expire until you end their series")

@@ -31,22 +31,23 @@ import (
 // importFlags holds the flags of import.
 type importFlags struct {
 	transferFlags
-	file       string // the database, as it was given
-	delete     bool
-	patterns   patterns
-	skipCaches bool
-	oneDevice  bool
-	excluded   bool // excluded files are deleted too
-	allowEmpty bool
-	strict     bool
-	dryRun     bool
-	readAll    bool
-	message    string
-	tag        string
-	job        jobFlags
-	preserve   preserveSelection
-	time       time.Time // the time to give the commits; zero means the present
-	detailed   bool      // exit with ui.ExitPartial
+	file        string // the database, as it was given
+	delete      bool
+	patterns    patterns
+	skipCaches  bool
+	oneDevice   bool
+	followLinks bool
+	excluded    bool // excluded files are deleted too
+	allowEmpty  bool
+	strict      bool
+	dryRun      bool
+	readAll     bool
+	message     string
+	tag         string
+	job         jobFlags
+	preserve    preserveSelection
+	time        time.Time // the time to give the commits; zero means the present
+	detailed    bool      // exit with ui.ExitPartial
 }
 
 func newImportCommand(e *cli.Env) *cobra.Command {
@@ -70,8 +71,8 @@ replaces the previous snapshot, and with --series, so that its backups can expir
 
 Content is stored only once. Files with unchanged content keep their revision;
 others get a new version. Files whose size, times and inode match an earlier import
-are not reread unless --read-all is given. Symbolic links are stored as links and
-never followed; special files are skipped and reported. Failures are reported and do
+are not reread unless --read-all is given. Symbolic links are stored as links, except
+with --follow-links. Special files are skipped and reported. Failures are reported and do
 not stop the import. To resume an interrupted import, run it again.
 
 --delete makes PATH match DIR exactly: missing files are removed, renamed files are
@@ -117,6 +118,7 @@ other extended attributes, such as access lists).`,
 	im.addSelectionFlags(cmd)
 	flags := cmd.Flags()
 	flags.BoolVar(&im.delete, "delete", false, "remove anything in PATH that is not in DIR")
+	flags.BoolVarP(&im.followLinks, "follow-links", "L", false, "store what symbolic links lead to, instead of the links")
 	flags.BoolVar(&im.excluded, "delete-excluded", false, "like --delete, but also remove excluded files from PATH")
 	flags.BoolVarP(&im.dryRun, "dry-run", "n", false, "print what would change without changing anything")
 	flags.StringVarP(&im.message, "message", "m", "", "message for the import's revision in the history")
@@ -304,7 +306,7 @@ func (l *sourceList) describeDestinations(report *stardust.TransferReport) strin
 func (im *importFlags) options(e *cli.Env) *stardust.ImportOptions {
 	return &stardust.ImportOptions{
 		Workers: im.workers, Delete: im.delete, DeleteExcluded: im.excluded, SkipCaches: im.skipCaches, OneFileSystem: im.oneDevice,
-		ReadAll: im.readAll, DryRun: im.dryRun, IndexDir: e.IndexDir,
+		FollowLinks: im.followLinks, ReadAll: im.readAll, DryRun: im.dryRun, IndexDir: e.IndexDir,
 		Host: im.job.host, Series: im.job.series, Time: im.time, Guards: im.guards(e, im.file),
 		Preserve: im.preserve.Preserve, OptionalXattrs: !im.preserve.given, Message: im.message,
 	}
@@ -351,9 +353,7 @@ func databaseDirs(e *cli.Env, file string) (dirs []string) {
 	locations := []string{e.Upstream}
 	if e.UsesBucket(file) {
 		locations = append(locations, file)
-		if cache := bucketurl.ReplicasDir(); cache != "" {
-			dirs = append(dirs, localfs.Resolved(cache))
-		}
+		dirs = append(dirs, localfs.Resolved(bucketurl.ReplicasDir()))
 	}
 	for _, location := range locations {
 		dir := open.LocalDir(location)
