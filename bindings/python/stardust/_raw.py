@@ -17,7 +17,7 @@ from ._library import c
 from ._stream import PIECE, Stream
 from ._types import Path, Report, WriteOptions
 from ._unfinished import Unfinished
-from ._view import Reader, ResultBuffer, take_buffer
+from ._view import Reader, take_buffer
 
 _SMALL_FILE_SIZE = 32 << 10  # bytes of a file that is read whole when it is opened
 
@@ -119,11 +119,10 @@ def read_whole(database: Reader, path: Path) -> tuple[bytes, int]:
     try:
         with tree_path(path) as name:
             done(c.db_read_and_keep(database._live(), name, *buffer.for_a_file, byref(snapshot)))
-            whole = buffer
-            if buffer.version.size > buffer.size:
-                whole = ResultBuffer(buffer.version.size)
-                done(c.snapshot_read_file(snapshot.value, name, *whole.for_a_file))
-            return whole.bytes[:whole.version.size], whole.version.revision
+            size = buffer.version.size
+            if size <= buffer.size:
+                return buffer.bytes[:size], buffer.version.revision
+            return buffer.read_large(c.snapshot_read_file, snapshot.value, name), buffer.version.revision
     finally:
         buffer.give_back()
         if snapshot:

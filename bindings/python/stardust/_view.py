@@ -41,6 +41,14 @@ class ResultBuffer:
         self.version, self.listing = CVersion(), CListing()
         self.for_a_file = self.address, size, ctypes.addressof(self.version)
 
+    def read_large(self, read: Callable[..., int], handle: int, name: bytes) -> bytes:
+        """Returns a file that did not fit. The library fills the result before anybody else has it, which saves a copy."""
+        while True:
+            content = bytes(self.version.size)
+            done(read(handle, name, content, len(content), ctypes.addressof(self.version)))
+            if self.version.size <= len(content):  # otherwise the file has grown meanwhile
+                return content[:self.version.size]
+
     def give_back(self) -> None:
         if self.size == _BUFFER_SIZE:
             _free_buffers.append(self)
@@ -156,12 +164,11 @@ class Reader(Owner):
         buffer = take_buffer()
         try:  # without tree_path, which would cost a fifth of this call's time
             name = text(os.fspath(path), "path")
-            while True:
-                done(read(self._live(), name, *buffer.for_a_file))
-                size = buffer.version.size
-                if size <= buffer.size:
-                    return buffer.bytes[:size], buffer.version.revision
-                buffer = ResultBuffer(size)
+            done(read(self._live(), name, *buffer.for_a_file))
+            size = buffer.version.size
+            if size <= buffer.size:
+                return buffer.bytes[:size], buffer.version.revision
+            return buffer.read_large(read, self._live(), name), buffer.version.revision
         except Error as error:
             error.filename = os.fspath(path)
             raise

@@ -3,11 +3,13 @@ package bucketformat
 import (
 	"encoding/binary"
 	"hash/crc32"
+	"runtime"
 	"slices"
 
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/stardustdb/stardust/internal/storage/chunk"
+	"github.com/stardustdb/stardust/internal/storage/codec"
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
@@ -37,13 +39,9 @@ func (p *PackBuilder) Add(d digest.Digest, data []byte, c *Compressor) Location 
 	if len(p.bytes) == 0 {
 		p.bytes = append(p.bytes, packMagic...)
 	}
-	location := Location{Offset: int64(len(p.bytes)), Codec: Zstd}
-	p.bytes = c.appendCompressed(p.bytes, data)
-	// Data that barely compresses is stored uncompressed, which makes reads cheaper.
-	if location.StoredSize = int64(len(p.bytes)) - location.Offset; location.StoredSize > int64(len(data))*15/16 {
-		p.bytes = append(p.bytes[:location.Offset], data...)
-		location.StoredSize, location.Codec = int64(len(data)), Raw
-	}
+	location := Location{Offset: int64(len(p.bytes))}
+	p.bytes, location.Codec = c.appendChunk(p.bytes, data)
+	location.StoredSize = int64(len(p.bytes)) - location.Offset
 	return p.addToFooter(d, int64(len(data)), location)
 }
 
@@ -158,6 +156,9 @@ func DecodePack(b []byte) ([]FooterEntry, error) {
 	return out, nil
 }
 
+// maxEncoders is how many chunks a Compressor compresses at once. Each takes about as much memory as its chunk.
+const maxEncoders = 4
+
 // Compressor compresses and decompresses chunks. It may be used concurrently.
 type Compressor struct {
 	encoder *zstd.Encoder
@@ -166,7 +167,7 @@ type Compressor struct {
 
 // NewCompressor returns a new Compressor. The caller closes it.
 func NewCompressor() (*Compressor, error) {
-	e, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1), zstd.WithEncoderCRC(false), zstd.WithLowerEncoderMem(true))
+	e, err := codec.NewEncoder(min(runtime.GOMAXPROCS(0), maxEncoders))
 	if err != nil {
 		return nil, err
 	}
@@ -180,12 +181,22 @@ func (c *Compressor) Close() {
 	c.decoder.Close()
 }
 
-func (c *Compressor) appendCompressed(to, data []byte) []byte { return c.encoder.EncodeAll(data, to) }
+// appendChunk appends the bytes that are stored for a chunk, and returns their codec.
+func (c *Compressor) appendChunk(to, data []byte) ([]byte, Codec) {
+	if codec.IsPromising(c.encoder, data, to[len(to):]) {
+		packed := c.encoder.EncodeAll(data, to)
+		if len(packed)-len(to) <= codec.Worthwhile(len(data)) {
+			return packed, Zstd
+		}
+		to = packed[:len(to)]
+	}
+	return append(to, data...), Raw
+}
 
 // Decompress decodes a chunk's stored bytes, which must yield size bytes. The result is stored itself if the chunk
 // is uncompressed. Otherwise it reuses the capacity of to where possible.
-func (c *Compressor) Decompress(to, stored []byte, codec Codec, size int64) ([]byte, error) {
-	switch codec {
+func (c *Compressor) Decompress(to, stored []byte, storedAs Codec, size int64) ([]byte, error) {
+	switch storedAs {
 	case Raw:
 		to = stored
 	case Zstd:

@@ -68,16 +68,19 @@ func searchFile(ctx context.Context, file *replica.DB, chunks []*catalog.Chunk, 
 
 // Read implements payload.Upstream.
 func (s nearbySource) Read(ctx context.Context, c *catalog.Chunk, data []byte) error {
-	isRead := false
-	if !s.f.isFetchedOrInFlight(c.ID) {
-		s.search(ctx, []*catalog.Chunk{c}, func(file *replica.DB, found *catalog.Chunk) bool {
-			isRead = file.ReadRecord(ctx, found, data) == nil
-			return isRead
-		})
+	s.f.epoch.reads.Add(1)
+	if s.f.isFetchedOrInFlight(c.ID) {
+		return s.chunkSource.Read(ctx, c, data)
 	}
+	isRead := false
+	s.search(ctx, []*catalog.Chunk{c}, func(file *replica.DB, found *catalog.Chunk) bool {
+		isRead = file.ReadRecord(ctx, found, data) == nil
+		return isRead
+	})
 	if isRead {
 		return nil
 	}
+	defer s.countMiss(ctx, c) // afterwards, so that this read does not wait behind the pack
 	return s.chunkSource.Read(ctx, c, data)
 }
 

@@ -65,10 +65,15 @@ func packReadOf(near []locatedChunk) bucket.PackRead {
 // withRestOfPack returns the first candidate followed by all other chunks of its pack, if the file is set to
 // KeepPacks. Otherwise, or if the lookup fails, it returns candidates unchanged.
 func (f *Fetcher) withRestOfPack(ctx context.Context, candidates []replica.Whereabouts) []replica.Whereabouts {
-	first := candidates[0]
-	if f.keep != KeepPacks || first.Locations == nil {
+	if f.keep != KeepPacks || candidates[0].Locations == nil {
 		return candidates
 	}
+	return f.wholePackOf(ctx, candidates)
+}
+
+// wholePackOf is like withRestOfPack, whatever the file's setting. The first candidate must have a location.
+func (f *Fetcher) wholePackOf(ctx context.Context, candidates []replica.Whereabouts) []replica.Whereabouts {
+	first := candidates[0]
 	var others []replica.ChunkRef
 	// The file stores a pack's locations in runs of consecutive chunks, so walk the neighboring runs in both
 	// directions.

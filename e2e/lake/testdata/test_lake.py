@@ -193,7 +193,8 @@ def test_a_second_epoch_downloads_nothing(url):
                 assert pool.map(load, FILES) == list(FILES.values())
                 pool.close()
                 pool.join()
-            assert len(downloads()) == (0 if epoch else len(FILES))
+            requests = len(downloads())
+            assert requests == 0 if epoch else 0 < requests < len(FILES)  # the first epoch fetches whole packs
 
 
 def test_a_forked_child_keeps_no_slot_of_its_dead_parent(url, new_machine):

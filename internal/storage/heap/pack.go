@@ -6,28 +6,18 @@ import (
 	"runtime"
 	"sync"
 
-	"github.com/klauspost/compress"
 	"github.com/klauspost/compress/zstd"
 
+	"github.com/stardustdb/stardust/internal/storage/codec"
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
 const (
 	// leastPacked is the size from which chunks are compressed.
 	leastPacked = 32
-	// A chunk larger than sampledFrom is not compressed when no sample of it gets
-	// smaller: samples cost a hundredth of trying the whole.
-	sampledFrom = 16 << 10
-	sampleSize  = 4 << 10
-	// looksRandom is the estimate up to which a sample is not worth even trying.
-	looksRandom = 0.07
 	// packSlack is how much longer than a block its frame may be.
 	packSlack = 1 << 10
 )
-
-// worthwhile returns the most bytes to which n may shrink and still be worth the
-// work of restoring them.
-func worthwhile(n int) int { return n * 31 / 32 }
 
 // PackerMemory is about how many bytes a packer takes besides its scratch
 // memory, together with the decoder of one reader.
@@ -39,10 +29,7 @@ const PackerMemory = 5 << 18
 func (h *Heap) Compress(packers int, scratch int64) error {
 	ready := make(chan *packer, packers)
 	for range packers {
-		e, err := zstd.NewWriter(nil,
-			zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(BlockSize),
-			zstd.WithSingleSegment(true), zstd.WithEncoderCRC(false), zstd.WithLowerEncoderMem(true),
-			zstd.WithAllLitEntropyCompression(true)) // numbers and base64 have few matches
+		e, err := codec.NewEncoder(1, zstd.WithWindowSize(BlockSize), zstd.WithSingleSegment(true))
 		if err != nil {
 			return err
 		}
@@ -62,7 +49,7 @@ type packer struct {
 // pack returns the header and the body of a compressed chunk, valid until the
 // next call, or nil when it is to be stored as it is.
 func (p *packer) pack(name digest.Digest, data []byte) (*header, []byte) {
-	if !p.promising(data) {
+	if !codec.IsPromising(p.encoder, data, p.buffer(codec.SampleSize)) {
 		return nil, nil
 	}
 	out := p.buffer(len(data))
@@ -76,13 +63,13 @@ func (p *packer) pack(name digest.Digest, data []byte) (*header, []byte) {
 			return nil, nil
 		}
 		out = p.encoder.EncodeAll(block, out)
-		if len(out)-begin > worthwhile(len(block)) {
+		if len(out)-begin > codec.Worthwhile(len(block)) {
 			out = append(out[:begin], block...)
 		}
 		h.sums = append(h.sums, checksum(out[begin:]))
 		h.ends = append(h.ends, int64(len(out)))
 	}
-	if len(out) > worthwhile(len(data)) {
+	if len(out) > codec.Worthwhile(len(data)) {
 		return nil, nil
 	}
 	return h, out
@@ -98,50 +85,6 @@ func (p *packer) buffer(n int) []byte {
 		p.scratch = make([]byte, 0, need)
 	}
 	return p.scratch[:0]
-}
-
-// promising reports whether a chunk may get smaller.
-func (p *packer) promising(data []byte) bool {
-	if len(data) <= sampledFrom {
-		return !isNoise(data)
-	}
-	samples := 1
-	if len(data) > 2*BlockSize {
-		samples = 3
-	}
-	out := p.buffer(sampleSize)
-	for i := range samples {
-		at := (len(data) - sampleSize) / samples * i
-		at += (len(data) - sampleSize) / samples / 2
-		sample := data[at : at+sampleSize]
-		if compress.Estimate(sample) > looksRandom && len(p.encoder.EncodeAll(sample, out)) <= worthwhile(sampleSize) {
-			return true
-		}
-	}
-	return false
-}
-
-// isNoise reports whether the values of bytes are spread as those of random ones, by Pearson's
-// chi-squared test. Counting takes a fraction of the time of trying to compress. A spread that is too
-// even is that of a pattern.
-func isNoise(data []byte) bool {
-	const (
-		values   = 256
-		shortest = 2 * values // fewer bytes say too little
-		leeway   = 70         // three standard deviations
-	)
-	if len(data) < shortest {
-		return false
-	}
-	var seen [values]int64
-	var pairs int64 // of equal bytes
-	for _, b := range data {
-		pairs += seen[b]
-		seen[b]++
-	}
-	n := int64(len(data))
-	excess := 2*values*pairs/n - n // of the statistic over its mean
-	return -leeway < excess && excess < leeway
 }
 
 // pieceSize is how much of a compressed record is read at a time: at least one

@@ -1,0 +1,95 @@
+package lazy
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+
+	"github.com/stardustdb/stardust/bucketdb/internal/bucketformat"
+	"github.com/stardustdb/stardust/internal/db/replica"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
+	"github.com/stardustdb/stardust/internal/storage/chunk"
+)
+
+// An epoch of a training job reads many small files in random order, and would wait a round trip for each. So once a few
+// chunks of a pack were missed, the rest of that pack is fetched in the background, within three bounds:
+//
+//   - A process fetches at most three times what it has read, plus one pack. So a sparse sample stays cheap.
+//   - It fetches at most half of the cache's limit, since more would evict what is still to be read.
+//   - It fetches one pack at a time, so that the workers of a job seldom fetch the same one.
+
+const (
+	missesForPack     = 3
+	fetchedPerReadMax = 3
+)
+
+// epoch decides when a whole pack is fetched. It may be used concurrently.
+type epoch struct {
+	// reads counts the chunks that were read, from anywhere. The missed ones are a sample of their sizes.
+	reads atomic.Int64
+
+	mu                  sync.Mutex
+	missesByPack        map[bucketformat.PackName]int
+	misses, missedBytes int64
+	fetchedBytes        int64
+	isFetching          bool
+}
+
+// beginsPack counts a missed chunk, and reports whether the caller is to fetch its pack, and then call endPack.
+func (e *epoch) beginsPack(size int64, pack *replica.PackLocations, cacheLimit int64) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.missesByPack == nil {
+		e.missesByPack = make(map[bucketformat.PackName]int)
+	}
+	e.missesByPack[pack.Pack]++
+	e.misses, e.missedBytes = e.misses+1, e.missedBytes+size
+	readBytes := e.reads.Load() * (e.missedBytes / e.misses)
+	isAffordable := e.missedBytes+e.fetchedBytes <= fetchedPerReadMax*readBytes && e.fetchedBytes+pack.Size <= cacheLimit/2
+	if e.isFetching || e.missesByPack[pack.Pack] < missesForPack || !isAffordable {
+		return false
+	}
+	delete(e.missesByPack, pack.Pack)
+	e.isFetching, e.fetchedBytes = true, e.fetchedBytes+pack.Size
+	return true
+}
+
+func (e *epoch) endPack() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.isFetching = false
+}
+
+// countMiss notes that a chunk has needed a request of its own, and may start the download of its pack.
+func (s nearbySource) countMiss(ctx context.Context, c *catalog.Chunk) {
+	f := s.f
+	if c.Size > chunk.Min || !f.keeper.KeepsBulkReads() {
+		return
+	}
+	missed, err := f.lookUpLocations(ctx, []replica.ChunkRef{{Chunk: c.ID, Size: c.Size}})
+	if err != nil || missed[0].Locations == nil {
+		return
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !f.closed && f.epoch.beginsPack(c.Size, missed[0].Locations, int64(f.keep)) {
+		f.work.Go(func() {
+			defer f.epoch.endPack()
+			s.fetchAndWait(f.ctx, f.wholePackOf(f.ctx, missed)[1:])
+		})
+	}
+}
+
+// fetchAndWait downloads those of the chunks that no replica of this machine has. Whoever reads one meets any error.
+func (s nearbySource) fetchAndWait(ctx context.Context, chunks []replica.Whereabouts) {
+	refs := make([]replica.ChunkRef, len(chunks))
+	for i := range chunks {
+		refs[i] = replica.ChunkRef{Chunk: chunks[i].Chunk.ID, Size: chunks[i].Chunk.Size}
+	}
+	s.HintReads(ctx, refs)
+	for _, ref := range refs {
+		if flying, waiter := s.f.join(ref.Chunk, nil); flying != nil {
+			_ = s.f.wait(ctx, flying, waiter)
+		}
+	}
+}
