@@ -392,3 +392,50 @@ def test_a_written_file_takes_attributes(fs):
         file.write("text")
     with stardust.Database("db", read_only=True) as db:
         assert [(node["path"], node["attributes"]) for node in db.find()] == [("/alone", {"n": 1}), ("/together", {"n": 2})]
+
+
+def test_a_failed_get_leaves_the_local_file(tmp_path):
+    class Interrupt(fsspec.Callback):
+        def relative_update(self, inc=1):
+            raise KeyboardInterrupt
+
+    fs, local = fsspec.filesystem("stardust", database=tmp_path / "db"), tmp_path / "models" / "model.pt"
+    fs.pipe("/model.pt", b"yesterday")
+    fs.get("/model.pt", str(local))
+    local.chmod(0o600)
+    fs.pipe("/model.pt", b"today")
+    with pytest.raises(KeyboardInterrupt):
+        fs.get_file("/model.pt", local, callback=Interrupt())
+    assert (local.read_bytes(), os.listdir(local.parent)) == (b"yesterday", ["model.pt"])
+    fs.get_file("/model.pt", local)
+    assert (local.read_bytes(), local.stat().st_mode & 0o777) == (b"today", 0o600)
+
+
+def test_cat_of_a_directory_returns_its_files(tmp_path):
+    fs, files = fsspec.filesystem("stardust", database=tmp_path / "db"), {"/d/a": b"a", "/d/sub/b": b"b"}
+    fs.pipe(files)
+    assert fs.cat("/d", recursive=True) == files
+
+
+def test_blockcache_reads_ranges(tmp_path):
+    content = os.urandom(100_000)
+    fsspec.filesystem("stardust", database=tmp_path / "db").pipe("/file", content)
+    options = {"stardust": {"database": str(tmp_path / "db")}, "blockcache": {"cache_storage": str(tmp_path / "cache")}}
+    with fsspec.open("blockcache::stardust://file", **options) as file:
+        file.seek(50_000)
+        assert file.read(10) == content[50_000:50_010]
+
+
+def test_create_as_the_text_false_creates_nothing(tmp_path):
+    with pytest.raises((ValueError, OSError)):
+        fsspec.filesystem("stardust", database=f"file://{tmp_path}/mistyped", create="False").ls("/")
+    assert not os.listdir(tmp_path)
+
+
+@pytest.mark.parametrize("mangled", ["s3:/lab/media", '"s3://lab/media"', " gs://lab/media"])
+def test_a_mangled_url_makes_no_local_database(tmp_path, mangled):
+    path = tmp_path / mangled
+    path.parent.mkdir(parents=True)
+    with pytest.raises(ValueError, match="URL"):
+        stardust.Database(path)
+    assert not path.exists()

@@ -54,12 +54,23 @@ func kindOf(target any) string {
 }
 
 func (s StorageOptions) applyToS3(o *s3.Options) error {
-	var client StorageOptions
-	var clientEndpoint string
+	var client, config, s3Config StorageOptions
+	var clientEndpoint, style string
 	err := s.apply("", optionTargets{
 		"key": &o.AccessKeyID, "secret": &o.SecretAccessKey, "token": &o.SessionToken, "profile": &o.Profile,
 		"endpoint_url": &o.Endpoint, "anon": &o.Anonymous, "requester_pays": &o.RequesterPays, "client_kwargs": &client,
+		"config_kwargs": &config, "use_ssl": new(bool), // as in boto3, an endpoint's scheme decides
 	})
+	if err == nil {
+		err = config.apply("config_kwargs.", optionTargets{"s3": &s3Config})
+	}
+	if err == nil {
+		err = s3Config.apply("config_kwargs.s3.", optionTargets{"addressing_style": &style})
+	}
+	if err == nil && !slices.Contains([]string{"", "auto", "path", "virtual"}, style) {
+		return storageErrorf(`"addressing_style" must be "auto", "path" or "virtual"`)
+	}
+	o.PathStyle = o.PathStyle || style == "path" // the store finds out by itself if host names are required
 	if err == nil {
 		err = client.apply("client_kwargs.", optionTargets{"endpoint_url": &clientEndpoint, "region_name": &o.Region})
 	}

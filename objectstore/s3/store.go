@@ -32,10 +32,10 @@ type Options struct {
 	// (AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL, the profile), or Amazon's.
 	Endpoint string
 	// Region is the bucket's region. Empty means what the environment says, or
-	// us-east-1.
+	// else the region that the server names.
 	Region string
 	// PathStyle puts the bucket into the path of requests instead of the host
-	// name. It is on for endpoints that are an IP address or localhost.
+	// name. Without it, that is still done for an endpoint that is not Amazon's, unless the server takes only host names.
 	PathStyle bool
 	// Profile is a profile of the shared configuration files.
 	Profile string
@@ -118,9 +118,6 @@ func New(ctx context.Context, options Options) (*Store, error) {
 	if err != nil {
 		return nil, fail(err)
 	}
-	if loaded.Region == "" {
-		loaded.Region = "us-east-1"
-	}
 	if options.Anonymous {
 		loaded.Credentials = aws.AnonymousCredentials{}
 	} else if loaded.Credentials != nil {
@@ -141,8 +138,12 @@ func New(ctx context.Context, options Options) (*Store, error) {
 		}
 		s.digests.isAmazon = isAmazon(o.BaseEndpoint)
 		o.HTTPClient = wire.NewWatched(o.HTTPClient, s.digests.observing(o.HTTPClient.Do), options.Silence, options.Bandwidth) //nolint:bodyclose // the SDK closes each answer
-		o.UsePathStyle = o.UsePathStyle || options.PathStyle || needsPathStyle(o.BaseEndpoint)
-		o.APIOptions = append(o.APIOptions, acceptCharges(options.RequesterPays))
+		route := &router{store: s, resolver: o.EndpointResolverV2, mayChangeRegion: options.Region == "" && !isRegionConfigured(&loaded)}
+		isPathRequired := o.UsePathStyle || options.PathStyle || needsPathStyle(o.BaseEndpoint)
+		o.UsePathStyle = isPathRequired || !s.digests.isAmazon
+		route.mayChangeStyle.Store(o.UsePathStyle && !isPathRequired)
+		o.EndpointResolverV2, o.HTTPSignerV4 = route, new(signerBySecret)
+		o.APIOptions = append(o.APIOptions, acceptCharges(options.RequesterPays), route.watch)
 		// S3 sends no checksum with parts of an object, which the SDK would
 		// report with every ranged read.
 		o.DisableLogOutputChecksumValidationSkipped = true
@@ -170,7 +171,7 @@ func (o *Options) loaders() []func(*config.LoadOptions) error {
 			t.WriteBufferSize = 64 << 10
 		})
 	}
-	loaders := []func(*config.LoadOptions) error{config.WithHTTPClient(client)}
+	loaders := []func(*config.LoadOptions) error{config.WithHTTPClient(client), config.WithDefaultRegion("us-east-1")}
 	if retryer != nil {
 		loaders = append(loaders, config.WithRetryer(retryer))
 	} else {

@@ -153,10 +153,8 @@ class StardustStorage(Storage):  # type: ignore[misc]
 
     def _open_database(self) -> tuple[Database, bool]:
         """Opens the database, and reports whether the retention policy has been stored."""
-        if not self._options.get("read_only") and not is_url(self._file):
-            os.makedirs(os.path.dirname(self._file), exist_ok=True)
         try:
-            database = Database(self._file, **self._options)
+            database = self._open_with_directories()
         except Error as error:
             if error.code == "no_database":  # as a FileNotFoundError, it would pass for a missing file
                 raise ImproperlyConfigured(str(error)) from error
@@ -166,6 +164,15 @@ class StardustStorage(Storage):  # type: ignore[misc]
         except BaseException:
             database.close()
             raise
+
+    def _open_with_directories(self) -> Database:
+        """Opens the database. Its directories are only made once the library has accepted the path."""
+        if not self._options.get("read_only") and not is_url(self._file):
+            if not os.path.isdir(os.path.dirname(self._file)):
+                with suppress(FileNotFoundError):
+                    return Database(self._file, **self._options)
+            os.makedirs(os.path.dirname(self._file), exist_ok=True)
+        return Database(self._file, **self._options)
 
     def _path_of(self, name: Path) -> str:
         """Returns the path in the database of a name, which must not lead out of the location."""

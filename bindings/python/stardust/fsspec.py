@@ -14,7 +14,7 @@ import io
 import os
 import posixpath
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, contextmanager, nullcontext, suppress
 from datetime import UTC, datetime
 from functools import partial, partialmethod
 from glob import has_magic
@@ -31,6 +31,7 @@ from ._calls import write_options
 from ._database import Database
 from ._errors import invalid, read_only
 from ._file import Text, open_file, raw_mode
+from ._fsspec_download import BlockReader, replacing
 from ._fsspec_edits import Edits
 from ._fsspec_output import Output
 from ._fsspec_paths import Found, Matches, ancestors, expand, normalize, pattern_of, plan_copy, to_library_pattern
@@ -78,7 +79,7 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
         self, database: Path | Database | None = None, *, as_of: Revision | None = None,
         passphrase: str | None = None, identities: Sequence[str] | None = None, lock_timeout: float | None = None,
         write_timeout: float | None = None, keep_open: float = 0, checksum_reads: bool = False,
-        create: bool = False, cache_size: int | None = None, outage_timeout: float | None = None,
+        create: bool | str = False, cache_size: int | None = None, outage_timeout: float | None = None,
         fo: Path | None = None, target_protocol: str | None = None, target_options: Mapping[str, Any] | None = None, **common: object,
     ) -> None:
         self._snapshot, self._listed = None, {}
@@ -95,6 +96,10 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
             raise invalid('name the database: give the option database="FILE", or set FSSPEC_STARDUST_DATABASE before Python starts')
         if database is not None and fo is not None:
             raise invalid("the database is named twice: after :: and by the option database")
+        if isinstance(create, str):  # fsspec passes most values of its environment variables as text
+            if create.lower() not in ("true", "false"):
+                raise invalid(f"create: {create!r} is neither true nor false")
+            create = create.lower() == "true"
         self._database: Database | str
         self._database = source if isinstance(source, Database) else _absolute(source)
         self._url = self._database if isinstance(self._database, str) and is_url(self._database) else None
@@ -222,7 +227,13 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
             yield
 
     du = partialmethod(_read_many, "du")
-    get_file = partialmethod(_read_many, "get_file", is_copied=True)
+
+    def get_file(self, rpath: str, lpath: Any = None, *more: Any, **options: Any) -> None:
+        """Copies a file to the local disk. If that fails, what was at lpath stays as it was."""
+        with self._at_one_revision() as fixed:
+            is_to_path = isinstance(lpath, (str, os.PathLike)) and len(more) < 2 and options.get("outfile") is None
+            with replacing(lpath) if is_to_path and fixed.isfile(rpath) else nullcontext(lpath) as target:
+                AbstractFileSystem.get_file(fixed, rpath, target, *more, **options, is_copied=True)
 
     def glob(self, path: str, maxdepth: int | None = None, **options: Any) -> Any:
         """Returns the paths that match a pattern, all of one revision."""
@@ -231,10 +242,14 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
             return Matches({name: _details(name, node) for name, node in nodes.items()}).glob(path, maxdepth, **options)
         return self._read_many("glob", path, maxdepth, **options)
 
-    def expand_path(self, path: Any, recursive: bool = False, maxdepth: int | None = None, **_: object) -> list[str]:
+    def expand_path(self, path: Any, recursive: bool = False, maxdepth: int | None = None, withdirs: bool = True, **_: object) -> list[str]:
         """Returns the paths that patterns and directories stand for. A name that exists is taken literally."""
         with self._at_one_revision() as fixed:
-            return list(expand(fixed, path, recursive, maxdepth))
+            found = expand(fixed, path, recursive, maxdepth)
+        paths = [name for name, details in found.items() if withdirs or not details or details["type"] != "directory"]
+        if not paths:
+            raise FileNotFoundError(path)
+        return paths
 
     def get(self, rpath: Any, lpath: Any, recursive: bool = False, *more: Any, **options: Any) -> None:
         """Copies files of one revision to the local disk."""
@@ -293,7 +308,10 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
             return self.cat_file(path, **options)
         with self._at_one_revision() as fixed:
             view = fixed._snapshot
-            paths = fixed.expand_path(path, recursive) if isinstance(view, Snapshot) and view._downloads and not options else []
+            paths = []
+            if isinstance(view, Snapshot) and view._downloads and not options:
+                with suppress(FileNotFoundError):  # fsspec's own method tells a missing directory from an empty one
+                    paths = fixed.expand_path(path, recursive, withdirs=not recursive)
             if len(paths) < 2:
                 return AbstractFileSystem.cat(fixed, path, recursive, on_error, **options)
             contents = {}
@@ -399,9 +417,12 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
 
     def _open(
         self, path: str, mode: str = "rb", autocommit: bool = True, behind_output: bool = False, must_be_new: bool = False,
-        is_copied: bool = False, attributes: NewAttributes = None, **_: object,
+        is_copied: bool = False, attributes: NewAttributes = None, block_size: int | None = None, cache_type: str | None = None,
+        **options: object,
     ) -> Any:
         path = self._strip_protocol(path)
+        if mode == "rb" and cache_type == "none" and "size" in options:  # as blockcache opens a file, to replace its cache
+            return BlockReader(self, self._open(path), path, block_size)
         mode = "xb" if must_be_new else mode  # fsspec's put_file always asks for wb
         writes = raw_mode(mode) != "rb"
         if writes and not autocommit and self._intrans:
