@@ -647,7 +647,7 @@ export class Database {
   checkAsync(options?: Abortable): Promise<Report>;
   /** Copies a directory of the operating system into one of the database, the root by default. A missing path is made. */
   import(from: LocalPath, into?: Place, options?: Request, watch?: Watch): Report;
-  importAsync(from: LocalPath, into?: Place, options?: Abortable & TransferOptions & { host?: string; series?: string }): Promise<Report>;
+  importAsync(from: LocalPath, into?: Place, options?: Abortable & TransferOptions & { host?: string; series?: string; followLinks?: boolean }): Promise<Report>;
 }
 
 /** Returns the version of the C library's interface. */

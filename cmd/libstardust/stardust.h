@@ -1001,13 +1001,13 @@ stardust_result stardust_db_compact(stardust_db db, stardust_cancel cancel);
  * Copies a directory of the operating system, with everything in it, into the
  * tree's directory into (0 is the root). options is 0 or a document with workers,
  * host, series, exclude (an array of gitignore patterns), and the booleans delete,
- * deleteExcluded, allowEmpty and strict. A deletion that looks like a mistake is
+ * deleteExcluded, allowEmpty, strict and followLinks. A deletion that looks like a mistake is
  * refused as a conflict; see Guards in docs/reference/backups.md.
  * The report, also with a failure, has directories, files, bytes, created,
  * updated, unchanged, skipped, failed and problems (the first 1000, each with
  * path, error and skipped; bytes of a path that are no UTF-8 are escaped). If an
  * entry fails, it does the rest, and returns STARDUST_IO incomplete. Run again it takes up where
- * it stopped. The report has moved, removed and excluded unless they are 0.
+ * it stopped. The report has moved, removed, excluded and outsideLinks unless they are 0.
  * watch may be NULL.
  */
 stardust_result stardust_db_import(stardust_db db, const char *from, int64_t into, stardust_document options, const stardust_watch *watch);

@@ -40,6 +40,8 @@ type Report struct {
 	OtherMetadata int64
 	// Excluded counts what patterns and options left out. A directory counts once.
 	Excluded int64
+	// OutsideLinks counts the symbolic links that were stored, and lead out of the source.
+	OutsideLinks int64
 	// Omitted counts what an export wrote without its recorded metadata.
 	Omitted Omitted
 	// Ownerless counts the files that an export was to give their owners, and that have none recorded.

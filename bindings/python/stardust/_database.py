@@ -775,14 +775,15 @@ class Database(Writable):
                 and "deleteExcluded" also what is excluded. "allowEmpty" says that a source without files is no mistake.
                 "strict" also refuses a directory that another host imports into, which is otherwise listed in the report's "warnings".
                 "workers" is the number of files at a time, and "host" names this machine. "series" names the job, so that
-                its backups can expire although its path or host changes.
+                its backups can expire although its path or host changes. "followLinks" stores the targets of symbolic links,
+                as a model in the cache of Hugging Face needs.
             progress: Is called with a `Progress` now and then. It stops the call by returning False, or by raising.
             problem: Is called with a path, whether that was only skipped, and the Error. It can stop the call too.
             cancel: Stops the call from another thread.
 
         Returns:
             The numbers of "directories", "files" and "bytes", and of the files "created", "updated", "unchanged", "skipped" and "failed".
-            "moved", "removed" and "excluded" are there unless they are 0.
+            "moved", "removed", "excluded" and "outsideLinks", the links that lead out of the source, are there unless they are 0.
             "problems" has the first 1000 that failed or were skipped, each with "path", "error" and "skipped".
 
         Raises:

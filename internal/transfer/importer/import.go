@@ -37,6 +37,9 @@ type Options struct {
 	SkipCaches bool
 	// OneDevice leaves out the contents of directories on other file systems.
 	OneDevice bool
+	// FollowLinks stores the targets of symbolic links. AllowsOnlyLinks accepts a first import of nothing but links that
+	// lead out of the source.
+	FollowLinks, AllowsOnlyLinks bool
 	// Index is the path of the file that keeps what the import saw; empty for
 	// none. Source names the file system that is imported.
 	Index, Source string
@@ -93,7 +96,10 @@ func (im *importer) runWithIndex(ctx context.Context) (*transfer.Report, error) 
 	if err := im.o.Preserve.CheckReadable(); err != nil && !im.o.OptionalXattrs {
 		im.Skip(".", err)
 	}
-	err := im.setParentMode(ctx, privateMode(im.from))
+	err := im.checkHasContent(ctx)
+	if err == nil {
+		err = im.setParentMode(ctx, privateMode(im.from))
+	}
 	if err == nil {
 		err = im.openIndex()
 	}

@@ -108,6 +108,9 @@ func (im *importer) describeRules() string {
 	if im.o.SkipCaches {
 		text += "\x00caches"
 	}
+	if im.o.FollowLinks {
+		text += "\x00links"
+	}
 	if im.o.OneDevice {
 		text += "\x00device"
 	}

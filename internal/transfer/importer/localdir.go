@@ -86,8 +86,11 @@ func (im *importer) localName(path string) (string, bool) {
 	return filepath.FromSlash(path), err == nil
 }
 
-// lstat describes the entry at a path, without following a link.
+// lstat describes the entry at a path, and follows a link only with FollowLinks.
 func (im *importer) lstat(path string) (fs.FileInfo, error) {
+	if im.o.FollowLinks {
+		return im.statFollowing(path)
+	}
 	if name, ok := im.localName(path); ok {
 		return im.local.Lstat(name)
 	}
@@ -132,6 +135,7 @@ func (im *importer) list(ctx context.Context, path string, fn func(*listedEntry)
 		var err error
 		im.entries, err = readEntries(f, entriesPerRead, im.entries[:0])
 		for i := range im.entries {
+			im.follow(path, &im.entries[i])
 			if err := fn(&im.entries[i]); err != nil {
 				return false, err
 			}
@@ -186,7 +190,11 @@ func (im *importer) open(path string) (fs.File, error) {
 	if !ok {
 		return im.from.Open(path)
 	}
-	f, err := im.local.OpenFile(name, os.O_RDONLY|localfs.OpenNonblock, 0)
+	openFile := im.local.OpenFile
+	if followed := im.followedPath(path); followed != "" {
+		openFile, name = os.OpenFile, followed
+	}
+	f, err := openFile(name, os.O_RDONLY|localfs.OpenNonblock, 0)
 	if errors.Is(err, syscall.EAGAIN) { // a file that another program has a lease on
 		return im.from.Open(path)
 	}

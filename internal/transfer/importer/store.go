@@ -116,6 +116,7 @@ func (im *importer) storeSymlink(ctx context.Context, item *Item) (Content, erro
 	if err != nil {
 		return nil, &transfer.SourceError{Err: err}
 	}
+	im.countIfLeadsOut(item.path, target)
 	return im.to.Store(ctx, io.TeeReader(strings.NewReader(target), &im.Collector))
 }
 

@@ -33,7 +33,7 @@ type pendingDirectory struct {
 	device uint64
 }
 
-// walk finds everything, without recursion and without following links. It
+// walk finds everything, without recursion. It
 // sends a directory to the batcher before its files to the workers.
 func (im *importer) walk(ctx context.Context) error {
 	for _, source := range im.sources.sorted() {

@@ -116,6 +116,9 @@ func (t *transferFlags) summarize(ctx context.Context, e *cli.Env, verb, where s
 		if r.Excluded > 0 {
 			excluded = " " + ui.Plural(r.Excluded, "path", "paths") + " excluded."
 		}
+		if r.OutsideLinks > 0 {
+			excluded += " " + ui.Plural(r.OutsideLinks, "link leads", "links lead") + " out of the source."
+		}
 		e.Printf("%s %s (%s) %s: %d new, %d changed, %s%d unchanged, %d skipped, %d failed.%s\n",
 			verb, ui.Files(filesDone(r)), ui.Size(r.Bytes), ui.Printable(where),
 			r.Created, r.Updated, rare, r.Unchanged, r.Skipped, r.Failed, excluded)
@@ -186,6 +189,7 @@ type transferOutcome struct {
 	Revision      int64            `json:"revision,omitempty"`
 	OtherMetadata int64            `json:"otherMetadata,omitempty"`
 	Excluded      int64            `json:"excluded,omitempty"`
+	OutsideLinks  int64            `json:"outsideLinks,omitempty"`
 	Omitted       stardust.Omitted `json:"omitted,omitzero"`
 	Ownerless     int64            `json:"ownerless,omitempty"`
 	RemovedNewer  int64            `json:"removedNewer,omitempty"`
@@ -206,7 +210,7 @@ func newTransferOutcome(r *stardust.TransferReport) transferOutcome {
 		Created: r.Created, Updated: r.Updated, Unchanged: r.Unchanged,
 		Moved: r.Moved, Removed: r.Removed, Skipped: r.Skipped, Failed: r.Failed, Revision: r.Revision,
 		OtherMetadata: r.OtherMetadata, Excluded: r.Excluded, Omitted: r.Omitted, Ownerless: r.Ownerless,
-		RemovedNewer: r.RemovedNewer,
+		RemovedNewer: r.RemovedNewer, OutsideLinks: r.OutsideLinks,
 	}
 	for _, p := range r.Problems {
 		o.Problems = append(o.Problems, outcomeProblem{
