@@ -161,7 +161,7 @@ $S import db app /app; label app '{owner ada}'; $S branch db /app /try --tag for
 	u.mount()
 	for _, step := range []struct{ script, where, content string }{
 		{"save try one; label app '{seen 1}'; merge", "seen=1", "one"},
-		{"$S tag db fork >said; save app two; label try '{round 2}'; merge", "seen=1 --where round=2", "two"},
+		{"$S tag db fork --force >said; save app two; label try '{round 2}'; merge", "seen=1 --where round=2", "two"},
 	} {
 		got := u.run(functions + step.script + "; ls -A m/app; cat m/app/*; $S find db /app --where owner=ada --where " + step.where)
 		want := "rsync sed vim " + strings.Repeat(step.content+" ", 3) + "/app/rsync /app/sed /app/vim"
