@@ -82,6 +82,7 @@ var smallCalls = []smallCall{
 	{line: "GET /v1/deleted/work/box?limit=1", growsWith: "wide removed"}, // it reads every name
 	{line: `POST /v1/tally {"paths":["/work/docs"]}`},
 	{line: `POST /v1/locate {"paths":["/work/docs"],"seen":OLD}`},
+	{line: `POST /v1/meanwhile {"paths":["/work/docs"],"seen":OLD,"beneath":true}`},
 	{line: `POST /v1/values {"texts":["9,5"]}`},
 	{line: `POST /v1/objects/get {"entity":ENTITY}`},
 	{line: `POST /v1/objects/path {"entity":ENTITY}`},
