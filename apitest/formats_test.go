@@ -320,7 +320,7 @@ func TestTheFormatIsAsDocumented(t *testing.T) {
 	}
 	c := f.tables()
 	rows(t, c, `PRAGMA user_version`, func(s *sqlite3.Stmt) {
-		if version := s.ColumnInt64(0); version != 9 {
+		if version := s.ColumnInt64(0); version != 10 {
 			t.Errorf("tables of version %d", version)
 		}
 	})

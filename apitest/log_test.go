@@ -423,7 +423,7 @@ func TestAFileOfVersion1IsUpgraded(t *testing.T) {
 		t.Errorf("reading changed the file: %v", err)
 	}
 	read(writing)
-	if want := []stardust.Upgrade{{Format: "file", From: 1, To: 2}, {Format: "tables", From: 1, To: 9}}; !slices.Equal(upgrades, want) {
+	if want := []stardust.Upgrade{{Format: "file", From: 1, To: 2}, {Format: "tables", From: 1, To: 10}}; !slices.Equal(upgrades, want) {
 		t.Errorf("announced %v, want %v", upgrades, want)
 	}
 	read(readOnly())

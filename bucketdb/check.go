@@ -11,7 +11,7 @@ import (
 // CheckOptions are the options of [Check]. A nil pointer means the zero value.
 type CheckOptions struct {
 	// Read reads every pack back, and compares every chunk with its digest, and every
-	// bundle and snapshot with the log. Otherwise only the packs' sizes are checked,
+	// bundle, snapshot and image with the log. Otherwise only the packs' sizes are checked,
 	// from a listing.
 	Read bool
 	// Workers is how many packs are read at a time; zero means the number of
@@ -61,10 +61,14 @@ type LostFile struct {
 //
 // The report is never nil.
 func Check(ctx context.Context, store objectstore.Store, options *CheckOptions) (*CheckReport, error) {
+	options = cmp.Or(options, new(CheckOptions))
 	c, err := runCheck(ctx, store, options)
+	if err == nil {
+		err = checkImages(ctx, c, options)
+	}
 	report := reportOf(c)
 	if err == nil {
-		err = report.addLostCommits(ctx, store, cmp.Or(options, new(CheckOptions)))
+		err = report.addLostCommits(ctx, store, options)
 	}
 	return report, withErrorHint(err, pullPermissionsHint)
 }

@@ -523,7 +523,7 @@ func TestGCReadsEachBatchThatItExpiresOnce(t *testing.T) {
 	}
 	planning := reads.Swap(0)
 	report, err := GC(t.Context(), store, &GCOptions{Grace: -1})
-	if err != nil || report.Batches < 5 || reads.Load() != planning+1 { // it asks for a new head before it writes
+	if err != nil || report.Batches < 5 || reads.Load() != planning+2 { // it asks for a new head before it writes, and to see if an image is due
 		t.Errorf("%d reads, %d in a dry run: %+v, %v", reads.Load(), planning, report, err)
 	}
 }

@@ -17,9 +17,12 @@ func rememberHead(ctx context.Context, db database, o *PullOptions, head *batchl
 	if !o.isCacheReplica || db.file() == nil || head == nil || head.IsHeaderOnly || head.Expired != nil {
 		return
 	}
-	if text, err := json.Marshal(head.Header()); err == nil {
-		_ = db.file().SetKnownHead(ctx, string(text))
-	}
+	_ = db.file().SetKnownHead(ctx, encodeKnownHead(head))
+}
+
+func encodeKnownHead(head *batchlog.Batch) string {
+	text, _ := json.Marshal(head.Header()) // an empty text means that none is known
+	return string(text)
 }
 
 // resumeAtKnownHead reports whether the file is known to have all of the log. It then sets the puller's head.
@@ -37,10 +40,13 @@ func (p *puller) resumeAtKnownHead(ctx context.Context) bool {
 	if err != nil || at != head.After || head.Identity != p.bucket.Identity {
 		return false
 	}
-	if hasTip, _ := lineage.HadTip(ctx, p.db, at, &head); !hasTip || !p.options.isFreshClone && !p.bucket.Log.IsStillHead(ctx, &head) {
+	if hasTip, _ := lineage.HadTip(ctx, p.db, at, &head); !hasTip {
 		return false
 	}
 	p.bucket.RaiseHeadHint(head.Number)
+	if !p.options.isFreshClone && !p.bucket.Log.IsStillHead(ctx, &head) {
+		return false
+	}
 	p.head, p.lastBatch, p.localPosition, p.report.Revision = &head, &head, at, at.Transaction
 	return true
 }

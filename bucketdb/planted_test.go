@@ -99,7 +99,7 @@ func bugsOfReplay() []bug {
 func bugsOfRescue() []bug {
 	const ofRepairs, ofRollbacks, in = "TestARepairOnlyAdds", "TestSimulationOfARollback", "internal/rescue/"
 	return []bug{
-		{"a repair repeats a forget", ofRepairs, "cache.go", "s.isAhead && !s.hasExtraForgets && onlyAdds", "s.isAhead && (onlyAdds || true)"},
+		{"a repair repeats a forget", ofRepairs, "cache_resend.go", "s.isAhead && !s.hasExtraForgets && onlyAdds", "s.isAhead && (onlyAdds || true)"},
 		{"a repair brings a run back twice", ofRepairs, in + "rescue.go", "!s.IsMinor && !s.IsInTarget", "!s.IsMinor"},
 		{"a repair brings back what was purged", ofRepairs, in + "purges.go", "err != nil || !p.Any", "true"},
 		{"a lost import replaces a newer one", ofRepairs, "../internal/history/backups/restore.go", "if !b.isNewer(other, b.commit) {", "if true {"},

@@ -93,6 +93,9 @@ func (r *repairer) run(ctx context.Context, store objectstore.Store, options *Ch
 		if r.check, err = runCheck(ctx, store, options); err != nil {
 			return err
 		}
+		if err := checkImages(ctx, r.check, options); err != nil {
+			return err
+		}
 		r.repairReport.Left = reportOf(r.check)
 		if r.repairReport.Found.Damaged == 0 {
 			r.repairReport.Found = r.repairReport.Left
@@ -169,7 +172,7 @@ func (r *repairer) repairGenesis(ctx context.Context) error {
 // resendChunks uploads again, from the database from, the chunks of state s that are in a damaged pack or have no
 // location. It skips chunks that from lacks, and records the new locations in s.
 func (r *repairer) resendChunks(ctx context.Context, s *bucketformat.State, from database) error {
-	compressor, err := bucketformat.NewCompressor()
+	compressor, err := r.log.NewCompressor()
 	if err != nil {
 		return err
 	}

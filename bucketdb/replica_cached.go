@@ -7,124 +7,76 @@ import (
 	"os"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/internal/base/status"
-	"github.com/stardustdb/stardust/internal/base/system"
 	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// openCached opens the replica in the first free slot of the cache. It waits for no other process, except for one whose
-// clone of the database makes progress.
+// openCached opens a replica in a slot of the cache. It waits for no other process, except for one that is making a base.
 func (r *Replica) openCached(ctx context.Context) error {
-	o, cache := &r.options, &r.options.Cache
+	o := &r.options
 	store, err := r.openCheckedStore(ctx, nil)
 	if err != nil {
 		return err
 	}
 	r.openStore = func(context.Context, *stardust.DB) (objectstore.Store, error) { return store, nil }
-	if r.hasTemporaryCache, err = cache.makeDirAnywhere(); err != nil {
+	b, err := bucket.Open(ctx, store)
+	if err != nil {
+		return withErrorHint(err, pullPermissionsHint)
+	}
+	if r.hasTemporaryCache, err = o.Cache.makeDirAnywhere(); err != nil {
 		return err
 	}
-	o.Database, r.cacheLimit = *cachedReplicaOptions(o.Database, store), cache.sizeLimit(o.CacheSize)
-	for number := 0; r.unlockSlot == nil && err == nil; number++ {
-		err = r.trySlot(ctx, store, cache.slot(number))
-	}
-	if err != nil {
+	isSmaller := 0 < o.CacheSize && o.CacheSize < cmp.Or(o.Cache.location().SizeLimit(0), defaultCacheSize)
+	o.Database, r.slot = *cachedReplicaOptions(o.Database, store), newSlot(b, o)
+	if err := r.openSlot(ctx); err != nil {
 		return cmp.Or(ctx.Err(), err)
 	}
-	identity, err := identityOf(ctx, r.DB)
-	r.upkeep = startUpkeep(ctx, r, store, identity)
-	if err == nil && cache.stillHasLostCommits(ctx, store, identity) {
+	r.upkeep = startUpkeep(ctx, r)
+	r.abandonCopies = r.upkeep.abandonCopies
+	if isSmaller {
+		r.slot.content.Trim()
+	}
+	if o.Cache.stillHasLostCommits(ctx, store, r.slot.identity) {
 		o.Warning(ErrLostCommits)
 	}
-	return err
+	return nil
 }
 
-// trySlot opens the replica in a slot, and sets r.unlockSlot. It does neither, without an error, if the slot is in use.
-func (r *Replica) trySlot(ctx context.Context, store objectstore.Store, s slot) error {
-	unlock, err := s.tryLock()
-	if errors.Is(err, system.ErrLocked) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	_ = os.RemoveAll(s.cloneDir()) // a killed process may have left it
-	r.slot, r.Path = s, s.replicaPath()
-	err = r.openSlot(ctx, store)
-	if err == nil {
-		r.unlockSlot = unlock
-		return nil
-	}
-	unlock()
-	if status.HasCode(err, stardust.CodeInUse) && exists(r.Path) { // a program has opened the file by its path
-		return nil
-	}
-	return err
-}
-
-// openSlot updates and opens the replica in r.slot. A missing replica is copied from another slot. If that fails, or the
-// replica is unusable, it tries an archived replica, and then a new clone.
-func (r *Replica) openSlot(ctx context.Context, store objectstore.Store) error {
-	cache := &r.options.Cache
-	needsAnother := func(err error) bool { return err != nil && ctx.Err() == nil && mayBeCausedByReplica(err) }
-	sibling := newestReplica(cache.siblingsOf(r.slot))
-	err := errUnusableReplica
-	switch {
-	case exists(r.Path):
-		err = r.update(ctx, r.slot.isTrusted())
-	case sibling != "" && copyTables(ctx, store, sibling, r.slot) == nil:
-		if err = r.update(ctx, true); needsAnother(err) {
-			_ = os.RemoveAll(r.slot.dir) // the sibling has any lost commits, with their content
+// openSlot takes a slot and brings it up to date. If the machine has no base, or one that is of no use, it makes another.
+func (r *Replica) openSlot(ctx context.Context) error {
+	s := r.slot
+	for tries := 1; ; tries++ {
+		tried := s.newestBase()
+		isTrusted, err := s.take(ctx)
+		if err == nil {
+			err = r.update(ctx, isTrusted)
 		}
-	}
-	if !needsAnother(err) {
-		return err
-	}
-	lock, err := cache.lockUnlessStalled(ctx)
-	if errors.Is(err, errLockStalled) {
-		return r.cloneSlot(ctx, store)
-	}
-	if err != nil {
-		return err
-	}
-	if sibling == "" && !exists(r.Path) && newestReplica(cache.siblingsOf(r.slot)) != "" { // its clone ended during the wait
-		_ = lock.Close()
-		return r.openSlot(ctx, store)
-	}
-	defer lock.Close()
-	reused, err := cache.reuseArchivedReplica(ctx, store, r.slot, r.options.Warning)
-	if err != nil {
-		return err
-	}
-	if reused {
-		if err := r.update(ctx, r.slot.isTrusted()); !needsAnother(err) {
+		if status.HasCode(err, stardust.CodeInUse) && tries == 1 { // a program has opened the file by its path
+			defer s.unlock()
+			s.unlock = nil
+			continue
+		}
+		if !needsAnotherReplica(ctx, err) {
 			return err
 		}
+		s.release()
+		unlock, _ := s.place.TryLock(ctx)
+		if now := s.newestBase(); now == tried || now.Dir == "" || tries == maxOpenTries {
+			defer unlock()
+			return r.rebuild(ctx)
+		}
+		unlock() // another process has made a base during the wait
 	}
-	return r.cloneSlot(ctx, store)
 }
 
-// cloneSlot replaces the replica in r.slot with a new clone, and opens it.
-func (r *Replica) cloneSlot(ctx context.Context, store objectstore.Store) error {
-	if err := r.options.Cache.recloneReplica(ctx, store, r.slot, r.cacheLimit, &r.options); err != nil {
-		return err
-	}
-	r.Cloned = true
-	return r.update(ctx, true)
-}
+// maxOpenTries is how many bases of other processes an open tries before it makes its own.
+const maxOpenTries = 3
 
-// copyTables gives a slot a replica with the tables of the one at path, and no content.
-func copyTables(ctx context.Context, store objectstore.Store, path string, to slot) error {
-	db, err := stardust.Open(path, cachedReplicaOptions(stardust.Options{ReadOnly: true}, store))
-	if err != nil {
-		return err
-	}
-	defer db.Close()
-	if err := errors.Join(os.RemoveAll(to.dir), os.Mkdir(to.dir, 0o700)); err != nil {
-		return err
-	}
-	return (*core.DB)(db).Replica().CopyTables(ctx, to.replicaPath())
+// needsAnotherReplica reports whether another replica might avoid an error of opening.
+func needsAnotherReplica(ctx context.Context, err error) bool {
+	return err != nil && ctx.Err() == nil && mayBeCausedByReplica(err)
 }
 
 // mayBeCausedByReplica reports whether err may be caused by the cached replica itself, so that a new clone might avoid
@@ -135,25 +87,29 @@ func mayBeCausedByReplica(err error) bool {
 	return errors.Is(err, ErrDamaged) || !ofStore && !isTimeout && !objectstore.IsTransient(err) && !status.HasCode(err, stardust.CodeInUse) && !isDiskFull(err)
 }
 
-// update opens the slot's replica, and makes it live, after a full check unless trusted is true. After an error, the file
-// is closed.
-func (r *Replica) update(ctx context.Context, trusted bool) error {
-	if trusted {
-		r.slot.stampOpen()
+// update opens the slot that was taken, and makes it live, after a full check unless isTrusted. After an error, the file is
+// closed.
+func (r *Replica) update(ctx context.Context, isTrusted bool) error {
+	s := r.slot
+	if r.Path = s.own.Path(); isTrusted {
+		s.own.StampOpen()
 	}
 	if err := r.openForWriting(); err != nil {
+		s.hasSeenDamage = s.hasSeenDamage || errors.Is(err, stardust.StatusEvaluationFailed) && s.own.Exists()
 		return err
 	}
-	if !trusted {
-		report, err := r.Check(ctx, nil)
-		if err != nil || report.Damaged > 0 {
+	if !isTrusted {
+		if report, err := r.Check(ctx, nil); err != nil || report.Damaged > 0 {
+			s.hasSeenDamage = true
 			return errors.Join(errUnusableReplica, err, r.closeFile())
 		}
-		r.slot.stampOpen()
+		s.own.StampOpen()
+		if base, found := s.baseOfOwn(); found {
+			base.StampBase()
+		}
 	}
 	err := r.sync(ctx)
 	if err != nil {
-		wipeIfNeeded(context.WithoutCancel(ctx), r.DB)
 		r.closeSlotFile()
 	}
 	return err
@@ -162,24 +118,28 @@ func (r *Replica) update(ctx context.Context, trusted bool) error {
 // closeSlotFile closes the slot's replica, and stamps it. The bucket has every commit, so a failure to close loses nothing:
 // the next user checks the file.
 func (r *Replica) closeSlotFile() {
+	s := r.slot
 	hasSeenDamage := (*core.DB)(r.DB).Engine().Container.LastPageDamage() != nil
-	isInPlace := (*core.DB)(r.DB).Replica().CheckAtPath() == nil
-	err := r.closeFile()
-	switch {
-	case !isInPlace: // the path may lead to another process's replica by now
-	case err != nil || hasSeenDamage || r.needsFullCheck:
-		r.slot.distrust()
-	default:
-		r.slot.stampClosed()
+	if base, found := s.baseOfOwn(); found && (hasSeenDamage || r.needsFullCheck) {
+		base.Distrust()
 	}
+	if err := r.closeFile(); err != nil || hasSeenDamage || r.needsFullCheck {
+		s.own.Distrust()
+	} else {
+		s.own.StampClosed()
+	}
+	s.hasSeenDamage = s.hasSeenDamage || hasSeenDamage
 }
 
 // closeCached closes the cached replica, and frees its slot.
 func (r *Replica) closeCached() error {
-	if r.unlockSlot != nil {
-		r.upkeep.close(r.closeSlotFile)
-		r.unlockSlot()
-		r.unlockSlot = nil
+	if r.upkeep != nil {
+		r.upkeep.close(!r.hasTemporaryCache && !r.needsFullCheck)
+		r.closeSlotFile()
+		r.upkeep = nil
+	}
+	if r.slot != nil {
+		r.slot.release()
 	}
 	if r.hasTemporaryCache {
 		return os.RemoveAll(r.options.Cache.root())

@@ -239,7 +239,9 @@ func TestTheFirstGCAfterABackupMovesNoContent(t *testing.T) {
 	db, err := Open(t.Context(), store, filepath.Join(need.FastDir(t), "db"), &LiveOptions{Database: withObjects(false)})
 	must(t, err)
 	defer db.Close()
-	must(t, errOf(db.Tree().Import(t.Context(), smallFiles(7000, 100), "/", nil)))
+	for files := 1000; files <= 7000; files += 1000 { // each commit makes a pack
+		must(t, errOf(db.Tree().Import(t.Context(), smallFiles(files, 100), "/", nil)))
+	}
 	forget(t, db.DB, 1)
 	report, err := GC(t.Context(), store, nil)
 	if err != nil || report.Named <= collect.MaxTinyPacks || store.packs.Load() > 0 {

@@ -1,193 +1,161 @@
 package bucketdb
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"os"
-	"path/filepath"
 	"slices"
-	"strings"
-	"time"
 
-	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucketformat"
-	"github.com/stardustdb/stardust/internal/base/clock"
+	"github.com/stardustdb/stardust/bucketdb/internal/cachedir"
+	"github.com/stardustdb/stardust/bucketdb/internal/packcache"
 	"github.com/stardustdb/stardust/internal/base/silence"
 	"github.com/stardustdb/stardust/internal/base/system"
 	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/db/engine"
-	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/internal/db/replica"
 )
 
-// A purge must reach every replica of its database on the machine, or say which ones it has missed. They may be in use, in
-// the cache of another spelling of the URL, or set aside with commits that exist nowhere else.
+// A purge must reach every copy of its database on the machine, or say which ones it has missed. They may be in use, in the
+// cache of another URL, or the last copy of commits that the bucket has lost.
 //
-// Replicas are recognized by the database's identity, never by a URL. Whoever makes or applies a purge does this:
+// Copies are recognized by the database's identity, never by a URL. Whoever makes or applies a purge sweeps the machine:
 //
-//  1. It writes the purge's revision into the machine's mark for that identity.
-//  2. Each slot in use sees the mark within a second, or when it closes. It then catches up and wipes itself.
-//  3. Idle slots of the same URL are wiped. Those of other URLs are deleted, if the bucket has all their commits.
-//  4. A purge that was made here waits briefly for step 2, and reports what is left.
+//  1. It raises the machine's mark. Until they have caught up, other processes then store nothing more, and withdraw what they
+//     were storing.
+//  2. It deletes every base and slot from before the purge, also those in use, and its own. Their processes go on with files
+//     that have no name.
+//  3. It deletes the cached packs that have other chunks than the database's.
+//
+// The next base is made without the purged bytes.
 
-// wipePatience is how long a purge waits for the slots that other processes use.
-const wipePatience = 3 * upkeepInterval
-
-// identityOf returns the identity of the database of which a file is a replica.
-func identityOf(ctx context.Context, db *stardust.DB) (string, error) {
-	origin, _, err := (*core.DB)(db).Replica().Origin(ctx)
-	return bucketformat.Identity(origin.Identity).String(), err
-}
-
-// identityOfReplica is like identityOf for the replica in dir. It returns nothing if that does not open with the keys of store.
-func identityOfReplica(ctx context.Context, store objectstore.Store, dir string) string {
-	db, err := stardust.Open(replicaPathIn(dir), cachedReplicaOptions(stardust.Options{ReadOnly: true}, store))
-	if err != nil {
-		return ""
+// sweep rids the machine of the bytes of the purges that the live replica has had, and returns the copies that are left.
+func (u *slotUpkeep) sweep(ctx context.Context) (left []engine.Copy, err error) {
+	u.sweeping.Lock()
+	defer u.sweeping.Unlock()
+	purge, err := (*core.DB)(u.live.DB).LastPurge()
+	if err != nil || purge == 0 {
+		return nil, err
 	}
-	defer db.Close()
-	identity, err := identityOf(ctx, db)
-	if err != nil {
-		return ""
+	content, copies := u.place.Content(u.identity), u.copiesBefore(ctx, purge)
+	isNews := packcache.LastPurge(content) != purge || slices.ContainsFunc(copies, func(r cachedir.Replica) bool { return !r.IsSetAside() })
+	if isNews {
+		packcache.ForgetPurge(content) // so that another process finishes an interrupted sweep
+		if err := u.mark.Raise(); err != nil {
+			return nil, err
+		}
+		u.obeyedMark.Add(1)
+		copies = u.copiesBefore(ctx, purge) // with what was stored before the mark
 	}
-	return identity
-}
-
-func (u *slotUpkeep) markPath() string { return filepath.Join(u.cache.root(), ".purged-"+u.identity) }
-
-// obeyMark catches up and wipes the slot if the mark names a purge whose bytes the slot may have.
-func (u *slotUpkeep) obeyMark(ctx context.Context) error {
-	mark := readNumber(u.markPath())
-	if mark == u.obeyedMark || mark <= readNumber(u.own.wipedPath()) {
-		return nil
-	}
-	lastPurge, err := (*core.DB)(u.live.DB).LastPurge()
-	if err == nil && lastPurge < mark {
-		limited := silence.WithLimit(ctx, upkeepPatience)
-		defer limited.Stop()
-		err = u.live.live.follower.catchUp(limited)
+	left = u.removeCopies(ctx, copies)
+	if isNews {
+		err = u.sweepContent(ctx, purge)
 	}
 	if err == nil {
-		u.obeyedMark = mark // also if the purge was made in another copy of the bucket, and so has not come
-		wipeIfNeeded(ctx, u.live.DB)
+		u.sweptPurge.Store(purge)
 	}
-	return err
+	return left, cmp.Or(err, ctx.Err())
 }
 
-// noteOwnWipe is like noteWipe for the slot in use. If this is the machine's first slot to have wiped a purge, it passes the
-// purge on to the caches of other URLs.
-func (u *slotUpkeep) noteOwnWipe(ctx context.Context) (lastPurge int64) {
-	before := readNumber(u.own.wipedPath())
-	lastPurge = noteWipe(ctx, u.own, u.live.DB)
-	if readNumber(u.own.wipedPath()) == before || readNumber(u.markPath()) == lastPurge {
-		return lastPurge
-	}
-	writeNumber(u.markPath(), lastPurge)
-	for _, dir := range u.findCopies(ctx, lastPurge) {
-		if u.mayWipe(dir) && filepath.Dir(dir) != u.cache.dir() {
-			_ = u.wipeIdle(ctx, slot{dir}, lastPurge) // its next user wipes it otherwise
+// copiesBefore returns the machine's replicas of the database that may have bytes of the purge with a revision.
+func (u *slotUpkeep) copiesBefore(ctx context.Context, purge int64) (copies []cachedir.Replica) {
+	for _, place := range u.cache.allLocations() {
+		place.RemoveAbandoned()
+		for _, r := range place.Replicas(append(inService(), cachedir.Lost, cachedir.OtherCopy)...) {
+			if r.Purge == purge {
+				continue
+			}
+			identity := u.identityOf(ctx, r)
+			if identity == u.identity || identity == "" && place == u.place && !r.IsSetAside() {
+				copies = append(copies, r)
+			}
 		}
 	}
-	return lastPurge
+	return copies
 }
 
-// mayWipe reports whether dir is a slot whose lock can be trusted. Release 0.13 also has slots on network file systems.
-func (u *slotUpkeep) mayWipe(dir string) bool {
-	return isSlotDir(dir) && (strings.HasPrefix(dir, u.cache.root()) || system.IsLocalDisk(dir))
+// mayRemove reports whether a replica is in service, and on a disk whose locks can be trusted. Release 0.13 also has replicas
+// on network file systems.
+func mayRemove(r cachedir.Replica) bool {
+	return !r.IsSetAside() && (r.Kind != cachedir.Whole || system.IsLocalDisk(r.Dir))
+}
+
+// removeCopies deletes the replicas whose commits the bucket has, and returns the others.
+func (u *slotUpkeep) removeCopies(ctx context.Context, copies []cachedir.Replica) (left []engine.Copy) {
+	var removable []cachedir.Replica
+	for _, r := range copies {
+		if !mayRemove(r) {
+			left = append(left, engine.Copy{Path: r.Dir})
+			continue
+		}
+		if unlock, err := r.TryLock(); err == nil {
+			defer unlock()
+		} else if r.Kind == cachedir.Whole { // its process would fail without it, and wipes it itself
+			left = append(left, engine.Copy{Path: r.Dir, IsInUse: true})
+			continue
+		}
+		removable = append(removable, r)
+	}
+	limited := silence.WithLimit(ctx, upkeepPatience)
+	defer limited.Stop()
+	others := slices.DeleteFunc(slices.Clone(removable), func(r cachedir.Replica) bool { return r == u.own })
+	verdicts := u.judge(limited, u.live.DB, others)
+	if len(others) < len(removable) {
+		verdicts = append(verdicts, verdict{Replica: u.own})
+	}
+	for _, v := range verdicts {
+		if v.isLastCopy || v.err != nil {
+			keepContent(v.Replica)
+			left = append(left, engine.Copy{Path: v.Dir})
+		} else if v.Remove() != nil {
+			left = append(left, engine.Copy{Path: v.Dir, IsInUse: true})
+		}
+	}
+	return left
+}
+
+// sweepContent deletes the cached content that a purge may have taken. Another URL may lead to another copy of the bucket,
+// whose packs this replica does not know, so it loses all.
+func (u *slotUpkeep) sweepContent(ctx context.Context, purge int64) (err error) {
+	for _, place := range u.cache.allLocations() {
+		if other := place.Content(u.identity); place != u.place && packcache.LastPurge(other) != purge {
+			err = cmp.Or(err, os.RemoveAll(other))
+		}
+	}
+	return cmp.Or(err, u.content.RemoveUnlisted(purge, func(listed func(bucketformat.PackName, int64, int64)) error {
+		return (*core.DB)(u.live.DB).Replica().EachLocations(ctx, func(run *replica.PackLocations) {
+			for _, c := range run.Chunks {
+				listed(run.Pack, c.Offset, c.StoredSize)
+			}
+		})
+	}))
 }
 
 // wipeCopies implements [engine.Engine.WipeCopies].
 func (u *slotUpkeep) wipeCopies(ctx context.Context, onlyLists bool) (left []engine.Copy, _ error) {
-	lastPurge, err := (*core.DB)(u.live.DB).LastPurge()
-	if err != nil {
-		return nil, err
+	if !onlyLists {
+		return u.sweep(ctx)
 	}
-	if onlyLists {
-		lastPurge++ // no copy has had the purge in question
-	} else {
-		writeNumber(u.markPath(), lastPurge)
-	}
-	giveUpAt := time.Now().Add(wipePatience) //nolint:forbidigo // measures a wait, so it needs the real clock
-	for _, dir := range u.findCopies(ctx, lastPurge) {
-		switch {
-		case !u.mayWipe(dir):
-			left = append(left, engine.Copy{Path: dir})
-		case !onlyLists:
-			err := u.wipeIdle(ctx, slot{dir}, lastPurge)
-			for errors.Is(err, system.ErrLocked) && time.Until(giveUpAt) > 0 && clock.Sleep(ctx, lockPollInterval) == nil {
-				err = u.wipeIdle(ctx, slot{dir}, lastPurge)
-			}
-			if err != nil {
-				left = append(left, engine.Copy{Path: dir, IsInUse: errors.Is(err, system.ErrLocked)})
-			}
+	for _, r := range u.copiesBefore(ctx, -1) { // no copy has had the purge in question
+		if !mayRemove(r) {
+			left = append(left, engine.Copy{Path: r.Dir})
 		}
 	}
 	return left, ctx.Err()
 }
 
-// findCopies returns the directories of the machine's other replicas of this database that may have bytes of the purges up
-// to a revision. On its way, it deletes the clones that killed processes have left.
-func (u *slotUpkeep) findCopies(ctx context.Context, lastPurge int64) (dirs []string) {
-	roots := []string{u.cache.root(), u.cache.Dir}
-	if exists(system.UserTempDir()) {
-		roots = append(roots, temporaryRoot())
-	}
-	slices.Sort(roots)
-	for _, root := range slices.Compact(roots) {
-		for _, cache := range pathsWithPrefix(root, "") {
-			for _, dir := range pathsWithPrefix(cache, "") {
-				if name, isClone := strings.CutPrefix(filepath.Base(dir), cloneDirPrefix); isClone {
-					slot{filepath.Join(cache, name)}.removeAbandonedClone()
-				} else if u.isUnwipedCopy(ctx, dir, lastPurge) {
-					dirs = append(dirs, dir)
-				}
-			}
+// followPurges catches up if another process has raised the mark, and sweeps if the replica has had a new purge.
+func (u *slotUpkeep) followPurges(ctx context.Context) (err error) {
+	if count := u.mark.Count(); count != u.obeyedMark.Load() && u.live.live.IsReachable() {
+		limited := silence.WithLimit(ctx, upkeepPatience)
+		defer limited.Stop()
+		if err = u.live.live.follower.catchUp(limited); err == nil {
+			u.obeyedMark.Store(count) // also if the purge was made in another copy of the bucket, and so has not come
 		}
 	}
-	return dirs
-}
-
-func (u *slotUpkeep) isUnwipedCopy(ctx context.Context, dir string, lastPurge int64) bool {
-	if _, err := os.Stat(replicaPathIn(dir)); err != nil || dir == u.own.dir {
-		return false
+	purge, failed := (*core.DB)(u.live.DB).LastPurge()
+	if failed == nil && purge != u.sweptPurge.Load() {
+		_, failed = u.sweep(ctx)
 	}
-	if isSlotDir(dir) && readNumber(slot{dir}.wipedPath()) >= lastPurge {
-		return false
-	}
-	identity := identityOfReplica(ctx, u.store, dir)
-	isDamagedSibling := identity == "" && isSlotDir(dir) && filepath.Dir(dir) == u.cache.dir()
-	return identity == u.identity || isDamagedSibling
-}
-
-func (s slot) removeAbandonedClone() {
-	if unlock, err := s.tryLock(); err == nil {
-		_ = os.RemoveAll(s.cloneDir()) // the slot's next user tries again
-		unlock()
-	}
-}
-
-// errHasOwnCommits means that a replica was neither wiped nor deleted, since it has commits that the bucket lacks.
-var errHasOwnCommits = errors.New("the replica has commits that the bucket lacks")
-
-// wipeIdle rids a slot of the bytes of the purges up to a revision. It returns system.ErrLocked if the slot is in use and may
-// still have some.
-func (u *slotUpkeep) wipeIdle(ctx context.Context, s slot, lastPurge int64) error {
-	if readNumber(s.wipedPath()) >= lastPurge {
-		return nil
-	}
-	unlock, err := s.tryLock()
-	if err != nil {
-		return err
-	}
-	defer unlock()
-	limited := silence.WithLimit(ctx, upkeepPatience)
-	defer limited.Stop()
-	switch compared, err := compareCachedReplica(limited, u.store, s.dir); {
-	case compared.hasDataMissingFromBucket():
-		return errHasOwnCommits
-	case err != nil && !errors.Is(err, errUnusableReplica):
-		return err
-	case filepath.Dir(s.dir) == u.cache.dir():
-		return u.tidy(ctx, s, 0)
-	}
-	return os.RemoveAll(s.dir) // its URL may lead to another copy of the bucket, so it must not pull from this one
+	return cmp.Or(err, failed)
 }

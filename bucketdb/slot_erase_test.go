@@ -2,15 +2,16 @@ package bucketdb
 
 import (
 	"bytes"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/internal/base/system"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 	"github.com/stardustdb/stardust/objectstore/memory"
 )
@@ -18,7 +19,7 @@ import (
 // has reports whether the cache has the name or the content of a file.
 func (m *slotMachine) has(number int) (found bool) {
 	name, secret := slotFile(number)
-	m.eachFile(func(path string) {
+	m.eachFile(func(path string, _ fs.FileInfo) {
 		data, _ := os.ReadFile(path) // a log may end meanwhile
 		found = found || bytes.Contains(data, secret[1000:1064]) || bytes.Contains(data, []byte(name))
 	})
@@ -33,7 +34,7 @@ func (m *slotMachine) erase(r *Replica, number int) (*stardust.EraseReport, erro
 func TestAnEraseReachesOtherSpellingsAndOpenDatabases(t *testing.T) {
 	m := newSlotMachine(t, 2)
 	spelled := *m
-	spelled.cache.URL += "/"
+	spelled.cache.URL += "?another=spelling"
 	open, idle := spelled.open(true), spelled.open(true)
 	m.read(open, 0, 1)
 	must(t, idle.Close())
@@ -43,9 +44,10 @@ func TestAnEraseReachesOtherSpellingsAndOpenDatabases(t *testing.T) {
 	eraser := m.open(false)
 	report, err := m.erase(eraser, 0)
 	must(t, err, eraser.Close())
-	if len(report.Stays) == 0 && m.has(0) {
-		t.Error("nothing was said to stay, but the cache has the erased file")
+	if len(report.Stays) != 0 || report.Bytes != slotFileSize || m.has(0) {
+		t.Errorf("the report is %+v; the cache has the erased file: %v", report, m.has(0))
 	}
+	m.read(open, 1, 1)
 	if must(t, open.Close()); m.has(0) {
 		t.Error("the cache has the erased file, although all have closed it")
 	}
@@ -82,21 +84,16 @@ func TestAWritersOwnForgetsLeaveItsCacheWithinTheLimit(t *testing.T) {
 		put(t, r.DB, "checkpoint", noise.Bytes(100+round, slotFileSize))
 		must(t, errOf(r.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 1})))
 	}
-	for tries := 0; r.slot.storedBytes() > 2*m.size; tries++ {
-		if tries == 600 {
-			t.Fatalf("the cache has %d bytes", r.slot.storedBytes())
-		}
-		<-time.After(100 * time.Millisecond)
-	}
+	kit.Eventually(t, "the cache is within its limit", func() bool { return m.storedBytes() <= 2*m.size })
 }
 
 func TestAnOpenDoesNotWaitForAStalledClone(t *testing.T) {
 	t.Parallel()
 	m := newSlotMachine(t, 1)
 	m.cache.makeDir()
-	lock, err := m.cache.lock(t.Context())
+	unlock, err := m.cache.location().Lock(t.Context())
 	must(t, err)
-	defer lock.Close()
+	defer unlock()
 	m.read(m.open(true), 0, 1)
 }
 

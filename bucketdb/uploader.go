@@ -3,6 +3,7 @@ package bucketdb
 import (
 	"cmp"
 	"context"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -23,6 +24,10 @@ const (
 	// When the memory budget is used up, up to maxUnbudgetedPacks packs of one chunk each may be held outside the
 	// budget.
 	maxUnbudgetedPacks = 4
+	// maxStagedPacks is how many packs are sent at a time if they wait on the cache's disk, and so take no memory.
+	maxStagedPacks = 16
+	// maxPackBuilders is how many of those are being compressed at a time.
+	maxPackBuilders = 4
 )
 
 // uploader implements payload.Uploader. It uploads the content of a live write as packs, on the caller's goroutine,
@@ -33,17 +38,32 @@ const (
 type uploader struct {
 	live  *liveUpstream
 	packs *uploadedPacks
-	// borrowMemory takes bytes from the database's memory budget, like [payload.Store.ReserveForBackground]. It
-	// returns nil if they are not available.
-	borrowMemory    func(bytes int64) (giveBack func())
-	unbudgetedPacks *semaphore.Weighted
+	// largePacks has a unit for each pack of more than smallPackSize that is on its way. Small ones never wait for those.
+	largePacks, unbudgetedPacks *semaphore.Weighted
+	// builders lends the memory in which staged packs are compressed.
+	builders chan *packBuilderMemory
 	// embeddedBytes is how many bytes of content are waiting to be embedded in their batch instead of being
 	// uploaded.
 	embeddedBytes atomic.Int64
 }
 
+func (u *uploader) init(l *liveUpstream) {
+	u.live, u.packs, u.unbudgetedPacks = l, newUploadedPacks(), semaphore.NewWeighted(maxUnbudgetedPacks)
+	u.largePacks = semaphore.NewWeighted(int64(l.pushOptions.Workers))
+	if l.options.slot != nil {
+		u.largePacks = semaphore.NewWeighted(maxStagedPacks)
+	}
+	u.builders = make(chan *packBuilderMemory, min(runtime.GOMAXPROCS(0), maxPackBuilders))
+	for range cap(u.builders) {
+		u.builders <- new(packBuilderMemory)
+	}
+}
+
 // EvictIfDiskIsFull implements payload.Uploader. It evicts content if the disk is nearly full.
-func (u *uploader) EvictIfDiskIsFull() { u.live.fetcher.Keeper().EvictIfDiskIsFull() }
+func (u *uploader) EvictIfDiskIsFull() {
+	u.live.options.content().TrimIfDiskIsFull()
+	u.live.fetcher.Keeper().EvictIfDiskIsFull()
+}
 
 // Upload implements payload.Uploader. It uploads the chunks as packs, several at a time.
 func (u *uploader) Upload(ctx context.Context, chunks []payload.NewChunk) (release func(), err error) {
@@ -55,9 +75,8 @@ func (u *uploader) Upload(ctx context.Context, chunks []payload.NewChunk) (relea
 		}
 	}
 	sends, sending := errgroup.WithContext(ctx)
-	sends.SetLimit(u.live.pushOptions.Workers)
 	for rest := chunks; len(rest) > 0 && sending.Err() == nil; {
-		some, giveBack := u.nextPack(sending, rest)
+		some, isStaged, giveBack := u.nextPack(sending, rest)
 		if giveBack == nil {
 			break
 		}
@@ -70,6 +89,9 @@ func (u *uploader) Upload(ctx context.Context, chunks []payload.NewChunk) (relea
 			defer giveBack()
 			if err != nil {
 				return err
+			}
+			if isStaged {
+				return u.sendStaged(sending, pack, some)
 			}
 			return u.send(sending, pack, some, len(some) == len(chunks))
 		})
@@ -90,17 +112,40 @@ func (u *uploader) newPackName() (bucketformat.PackName, error) {
 	return u.live.writer.NewPackName(last.Horizon)
 }
 
-// nextPack returns the leading chunks that fit one pack and the memory budget. Call giveBack afterwards to release
-// their memory. It is nil if ctx ended first.
-func (u *uploader) nextPack(ctx context.Context, chunks []payload.NewChunk) (some []payload.NewChunk, giveBack func()) {
-	count := 0
-	for size := int64(0); count < len(chunks) && size < int64(u.live.pushOptions.packSize); count++ {
+// nextPack waits until another pack may be sent, and returns its chunks, which are the leading ones. isStaged is true if it is to
+// wait on the cache's disk. Call giveBack once it is sent; that is nil if ctx ended first.
+func (u *uploader) nextPack(ctx context.Context, chunks []payload.NewChunk) (some []payload.NewChunk, isStaged bool, giveBack func()) {
+	count, size := 0, int64(0)
+	for ; count < len(chunks) && size < int64(u.live.pushOptions.packSize); count++ {
 		size += chunks[count].Size
 	}
-	for ; count > 0; count /= 2 {
+	endTurn := func() {}
+	if size > smallPackSize {
+		if u.largePacks.Acquire(ctx, 1) != nil {
+			return nil, false, nil
+		}
+		endTurn = func() { u.largePacks.Release(1) }
+		if content := u.live.options.content(); content.Stores() && content.HasAmpleRoom() {
+			return chunks[:count], true, endTurn
+		}
+	}
+	some, free := u.reserveMemory(ctx, chunks[:count])
+	if free == nil {
+		endTurn()
+		return nil, false, nil
+	}
+	return some, false, func() {
+		free()
+		endTurn()
+	}
+}
+
+// reserveMemory returns the leading chunks that fit the memory budget. Call giveBack afterwards to release their memory. It is
+// nil if ctx ended first.
+func (u *uploader) reserveMemory(ctx context.Context, chunks []payload.NewChunk) (some []payload.NewChunk, giveBack func()) {
+	for count := len(chunks); count > 0; count /= 2 {
 		packBytes, largest := estimatePackSize(chunks[:count])
-		giveBack = u.borrowMemory(packBytes + largest)
-		if giveBack != nil {
+		if giveBack = u.live.file.Borrow(packBytes + largest); giveBack != nil {
 			return chunks[:count], giveBack
 		}
 	}
@@ -139,18 +184,24 @@ func (u *uploader) send(ctx context.Context, to *uploadedPack, chunks []payload.
 		to.embeddedSize = int64(pack.Len())
 		return nil
 	}
-	limited := l.withTimeout(ctx)
-	defer limited.Stop()
 	data := pack.Finish()
-	to.Size = int64(len(data))
-	err := l.rollbackDetector.errIfRolledBack()
+	l.options.content().PutPack(to.Name, data)
+	return u.put(ctx, to, int64(len(data)), func(ctx context.Context) error { return l.bucket.PutPack(ctx, to.Name, data) })
+}
+
+// put uploads a pack of size bytes by calling upload, and offers it to the commits.
+func (u *uploader) put(ctx context.Context, pack *uploadedPack, size int64, upload func(context.Context) error) error {
+	limited := u.live.withTimeout(ctx)
+	defer limited.Stop()
+	err := u.live.rollbackDetector.errIfRolledBack()
 	if err == nil {
-		err = l.bucket.PutPack(limited, to.Name, data)
+		err = upload(limited)
 	}
 	if err != nil {
 		return notWrittenError(err)
 	}
-	u.packs.add(to)
+	pack.Size = size
+	u.packs.add(pack)
 	return nil
 }
 

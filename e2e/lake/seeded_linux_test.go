@@ -164,6 +164,13 @@ func (w *seededWorker) step(random *rand.Rand) {
 		}
 	case choice < 8:
 		w.stop()
+	case choice < 9 && random.IntN(3) == 0:
+		w.ask("erase")
+	case choice < 10 && random.IntN(4) == 0:
+		w.ask("delete_cache")
+	case choice < 11 && random.IntN(8) == 0: // the close then makes a base and an image, and may be killed meanwhile
+		w.ask("crowd")
+		w.stop()
 	default:
 		w.read(random.IntN(len(w.model.shown)), []string{"read", "stream", "find"}[choice%3])
 	}

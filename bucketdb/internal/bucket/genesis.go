@@ -86,8 +86,7 @@ func OpenOrCreate(ctx context.Context, store objectstore.Store) (*Bucket, error)
 	} else if err != nil {
 		return nil, err
 	}
-	var g bucketformat.Genesis
-	_, _ = rand.Read(g.Identity[:]) // crypto/rand.Read never fails
+	g := bucketformat.Genesis{Identity: bucketformat.NewIdentity()}
 	err = Create(ctx, store, GenesisPath, objectstore.Bytes(g.Encode()))
 	// Whatever the response, use the stored object: an encrypted store has its own
 	// identity, and another writer may have gotten there first.

@@ -30,9 +30,9 @@ type SnapshotKind int
 
 // The kinds of snapshots.
 const (
-	SnapshotRegular     SnapshotKind = iota // a batch refers to this snapshot, or is about to
-	SnapshotSpare                           // the spare copy that GC writes in case another object is lost
-	SnapshotLegacyImage                     // written by release 0.2 or 0.3; nothing reads it
+	SnapshotRegular SnapshotKind = iota // a batch refers to this snapshot, or is about to
+	SnapshotSpare                       // the spare copy that GC writes in case another object is lost
+	SnapshotImage                       // the pages of a replica's tables; see image.go
 )
 
 const spareSuffix = ".spare"
@@ -54,7 +54,7 @@ func SnapshotOf(base bucketformat.Base) Snapshot {
 // Path returns the snapshot's object path.
 func (s Snapshot) Path() objectstore.Path {
 	name := fmt.Sprintf("%s%020d", SnapshotPrefix, s.Number)
-	if s.Kind != SnapshotLegacyImage {
+	if s.Kind != SnapshotImage {
 		name += "-" + hex.EncodeToString(s.Sum[:bucketformat.DigestBytesInName])
 	}
 	if s.Kind == SnapshotSpare {
@@ -70,7 +70,7 @@ func ParseSnapshot(path objectstore.Path) (s Snapshot, ok bool) {
 	if isSpare {
 		s.Kind = SnapshotSpare
 	} else if !hasSum {
-		s.Kind = SnapshotLegacyImage
+		s.Kind = SnapshotImage
 	}
 	// Parse errors can be ignored: the final comparison with path fails after any of them.
 	s.Number, _ = strconv.ParseInt(digits, 10, 64)

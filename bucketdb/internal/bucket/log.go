@@ -124,12 +124,25 @@ func (w *Writer) NewPackName(horizon int64) (bucketformat.PackName, error) {
 	return bucketformat.PackName(name), err
 }
 
+// NewCompressor returns a Compressor for the chunks that are written to the bucket, in its format. The caller closes it.
+func (b *Bucket) NewCompressor() (*bucketformat.Compressor, error) {
+	c, err := bucketformat.NewCompressor()
+	if err == nil {
+		c.UsesPlanes = b.Identity.HasPlanes()
+	}
+	return c, err
+}
+
 // PutPack writes a pack, and retries after transient errors. The name is random, so any existing object with that
 // name is from an earlier attempt of ours, and retrying is safe.
 func (b *Bucket) PutPack(ctx context.Context, name bucketformat.PackName, data []byte) error {
 	lent := lend(data)
 	defer lent.end()
-	body := objectstore.ReaderAt(lent, int64(len(data)))
+	return b.PutPackBody(ctx, name, objectstore.ReaderAt(lent, int64(len(data))))
+}
+
+// PutPackBody is like PutPack, for bytes that can be read repeatedly.
+func (b *Bucket) PutPackBody(ctx context.Context, name bucketformat.PackName, body objectstore.Body) error {
 	return b.Retry(ctx, func() error { return b.createPack(ctx, PackPath(name), body) })
 }
 

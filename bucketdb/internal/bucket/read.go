@@ -8,6 +8,7 @@ import (
 	"io"
 	"math"
 	"slices"
+	"sync"
 
 	"golang.org/x/sync/errgroup"
 
@@ -189,10 +190,20 @@ func (b *Bucket) CheckPackSize(p bucketformat.PackRef, size int64) error {
 	return nil
 }
 
+// chunkBuffers are the memory in which one request receives its chunks. Clearing new memory would take as long as filling it.
+type chunkBuffers struct{ stored, plain []byte }
+
+var chunkBufferPool = sync.Pool{New: func() any { return new(chunkBuffers) }}
+
 // readChunks decompresses the chunks of r and passes them to onChunk. from must be positioned at the first chunk.
 func (b *Bucket) readChunks(r *PackRead, from io.Reader, compressor *bucketformat.Compressor, onChunk ChunkFunc) error {
 	path, in := PackPath(r.Pack.Name), bufio.NewReader(from)
-	var stored, plain []byte
+	buffers := chunkBufferPool.Get().(*chunkBuffers)
+	stored, plain := buffers.stored, buffers.plain
+	defer func() {
+		buffers.stored, buffers.plain = stored, plain
+		chunkBufferPool.Put(buffers)
+	}()
 	for at := r.Chunks[0].Offset; len(r.Chunks) > 0; r.Chunks = r.Chunks[1:] {
 		c := &r.Chunks[0]
 		if _, err := in.Discard(int(c.Offset - at)); err != nil {

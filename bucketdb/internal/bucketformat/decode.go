@@ -32,7 +32,7 @@ func Decode(object []byte) (*Batch, error) {
 	if sum := sha256.Sum256(body); !bytes.Equal(sum[:], end) {
 		return nil, corruptErrorf("it does not match its checksum")
 	}
-	if b[4] != 0 {
+	if b[4] != flagsOf(Identity(b[5:])) {
 		return nil, ErrNewer
 	}
 	out, err := decodeBody(body)

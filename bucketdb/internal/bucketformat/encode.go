@@ -39,11 +39,21 @@ func (b *Batch) Encode() []byte {
 	return binary.LittleEndian.AppendUint32(object, uint32(len(b.EmbeddedPack)))
 }
 
+// flagPlanes is the one flag of a batch. It makes earlier releases call the batch newer, and not damaged.
+const flagPlanes = 1
+
+func flagsOf(identity Identity) byte {
+	if identity.HasPlanes() {
+		return flagPlanes
+	}
+	return 0
+}
+
 // encodeBody encodes the batch without its trailing checksum and without its embedded pack.
 func (b *Batch) encodeBody() []byte {
 	out := make([]byte, 0, batchHeaderSize+sha256.Size+48*len(b.Rows.Chunks)+64*len(b.Rows.Payloads)+96*len(b.Rows.Records))
 	out = append(out, batchMagic...)
-	out = append(out, 0) // flags
+	out = append(out, flagsOf(b.Identity))
 	out = append(out, b.Identity[:]...)
 	out = appendInt(out, b.Number)
 	out = append(out, b.Previous[:]...)

@@ -2,6 +2,7 @@ package bucketformat
 
 import (
 	"bytes"
+	"crypto/rand"
 	"encoding/hex"
 	"encoding/json"
 )
@@ -12,11 +13,27 @@ type Identity [16]byte
 // String returns the identity in hexadecimal digits.
 func (i Identity) String() string { return hex.EncodeToString(i[:]) }
 
+// planesSuffix ends the identity of a database that may have byte planes. Every object and every replica has the identity, so a
+// repair cannot lose track of the format.
+const planesSuffix = "planes"
+
+// NewIdentity returns the identity for a new database.
+func NewIdentity() (i Identity) {
+	_, _ = rand.Read(i[:]) // crypto/rand.Read never fails
+	copy(i[len(i)-len(planesSuffix):], planesSuffix)
+	return i
+}
+
+// HasPlanes reports whether the database is of format 4, whose chunks may have the codec Planes. Releases up to 0.13 cannot
+// read it. A database never changes to that format.
+func (i Identity) HasPlanes() bool { return bytes.HasSuffix(i[:], []byte(planesSuffix)) }
+
 // The format versions that a genesis object can state. In an encrypted database, the genesis object itself is not
-// encrypted.
+// encrypted. Format 3 shows only in the log.
 const (
 	formatPlain     = 1
 	formatEncrypted = 2
+	formatPlanes    = 4 // encrypted or not
 )
 
 // KeyName identifies the key of an encrypted database.
@@ -47,6 +64,9 @@ func (g Genesis) Encode() []byte {
 	if g.Encrypted() {
 		all.Format, all.Key = formatEncrypted, g.Key.String()
 	}
+	if g.Identity.HasPlanes() {
+		all.Format = formatPlanes
+	}
 	b, _ := json.Marshal(all) // strings and numbers cannot fail to marshal
 	return append(b, '\n')
 }
@@ -60,7 +80,7 @@ func DecodeGenesis(b []byte) (g Genesis, err error) {
 	if err := json.Unmarshal(b, &known); err != nil || known.Format < 1 {
 		return g, corruptErrorf("not a JSON object with a format")
 	}
-	if known.Format > formatEncrypted {
+	if known.Format > formatEncrypted && known.Format != formatPlanes {
 		return g, ErrNewer
 	}
 	var all genesisJSON

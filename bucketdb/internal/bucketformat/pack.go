@@ -15,6 +15,8 @@ import (
 
 const (
 	packMagic = "SDp\x01"
+	// FirstChunkOffset is where the chunks of a pack begin. They follow each other without gaps.
+	FirstChunkOffset = int64(len(packMagic))
 	// packTrailerSize is the size in bytes of a pack's end: the footer's length, the footer's CRC32C, and the
 	// magic.
 	packTrailerSize = 4 + 4 + len(packMagic)
@@ -26,6 +28,18 @@ type PackBuilder struct {
 	bytes  []byte
 	footer []byte
 	count  uint64
+	taken  int64 // how many of the pack's first bytes are no longer in bytes
+}
+
+// NewPackBuilder returns an empty PackBuilder that works in the capacity of buffer. The zero value is empty too.
+func NewPackBuilder(buffer []byte) *PackBuilder { return &PackBuilder{bytes: buffer[:0]} }
+
+// Take returns the bytes that were added since the last call, which are valid until the next Add or Finish. Finish then
+// returns only the rest of the pack.
+func (p *PackBuilder) Take() []byte {
+	added := p.bytes
+	p.bytes, p.taken = added[:0], p.taken+int64(len(added))
+	return added
 }
 
 // Len returns how many bytes the pack has so far.
@@ -36,12 +50,12 @@ func (p *PackBuilder) Grow(n int) { p.bytes = slices.Grow(p.bytes, n) }
 
 // Add appends a chunk to the pack and returns its location. The caller sets Location.Pack.
 func (p *PackBuilder) Add(d digest.Digest, data []byte, c *Compressor) Location {
-	if len(p.bytes) == 0 {
+	if p.count == 0 {
 		p.bytes = append(p.bytes, packMagic...)
 	}
-	location := Location{Offset: int64(len(p.bytes))}
+	location := Location{Offset: p.taken + int64(len(p.bytes))}
 	p.bytes, location.Codec = c.appendChunk(p.bytes, data)
-	location.StoredSize = int64(len(p.bytes)) - location.Offset
+	location.StoredSize = p.taken + int64(len(p.bytes)) - location.Offset
 	return p.addToFooter(d, int64(len(data)), location)
 }
 
@@ -86,7 +100,7 @@ func (p *PackBuilder) addToFooter(d digest.Digest, size int64, location Location
 	p.footer = binary.AppendUvarint(p.footer, uint64(location.Offset))
 	p.footer = binary.AppendUvarint(p.footer, uint64(location.StoredSize))
 	p.footer = append(p.footer, byte(location.Codec))
-	p.footer = binary.LittleEndian.AppendUint32(p.footer, crc(p.bytes[location.Offset:][:location.StoredSize]))
+	p.footer = binary.LittleEndian.AppendUint32(p.footer, crc(p.bytes[location.Offset-p.taken:][:location.StoredSize]))
 	return location
 }
 
@@ -163,6 +177,8 @@ const maxEncoders = 4
 type Compressor struct {
 	encoder *zstd.Encoder
 	decoder *zstd.Decoder
+	// UsesPlanes allows the codec Planes for the chunks that are added to packs. Set it before the first use.
+	UsesPlanes bool
 }
 
 // NewCompressor returns a new Compressor. The caller closes it.
@@ -172,7 +188,7 @@ func NewCompressor() (*Compressor, error) {
 		return nil, err
 	}
 	d, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(0), zstd.WithDecoderMaxMemory(2*chunk.Max))
-	return &Compressor{e, d}, err
+	return &Compressor{encoder: e, decoder: d}, err
 }
 
 // Close releases the Zstandard encoder and decoder.
@@ -183,14 +199,41 @@ func (c *Compressor) Close() {
 
 // appendChunk appends the bytes that are stored for a chunk, and returns their codec.
 func (c *Compressor) appendChunk(to, data []byte) ([]byte, Codec) {
-	if codec.IsPromising(c.encoder, data, to[len(to):]) {
-		packed := c.encoder.EncodeAll(data, to)
-		if len(packed)-len(to) <= codec.Worthwhile(len(data)) {
-			return packed, Zstd
-		}
-		to = packed[:len(to)]
+	packed, as := c.appendCompressed(to, data)
+	if as != Raw && len(packed)-len(to) <= codec.Worthwhile(len(data)) {
+		return packed, as
 	}
-	return append(to, data...), Raw
+	return append(packed[:len(to)], data...), Raw
+}
+
+// appendCompressed appends a chunk in the codec that promises most. It appends nothing if that is Raw.
+func (c *Compressor) appendCompressed(to, data []byte) ([]byte, Codec) {
+	planes := 0
+	if c.UsesPlanes {
+		planes = codec.ChoosePlanes(c.encoder, data)
+	}
+	switch {
+	case planes > 0:
+		for block := range slices.Chunk(data, codec.BlockSize) {
+			to = codec.AppendPlanes(to, block, planes, c.encoder)
+		}
+		return to, Planes
+	case codec.IsPromising(c.encoder, data, to[len(to):]):
+		return c.encoder.EncodeAll(data, to), Zstd
+	}
+	return to, Raw
+}
+
+func (c *Compressor) decodePlanes(to, stored []byte) (err error) {
+	for block := range slices.Chunk(to, codec.BlockSize) {
+		if stored, err = codec.DecodePlanes(block, stored, c.decoder); err != nil {
+			return err
+		}
+	}
+	if len(stored) > 0 {
+		return codec.ErrMalformedPlanes
+	}
+	return nil
 }
 
 // Decompress decodes a chunk's stored bytes, which must yield size bytes. The result is stored itself if the chunk
@@ -202,6 +245,11 @@ func (c *Compressor) Decompress(to, stored []byte, storedAs Codec, size int64) (
 	case Zstd:
 		var err error
 		if to, err = c.decoder.DecodeAll(stored, to[:0]); err != nil {
+			return nil, corruptErrorf("compressed chunk: %v", err)
+		}
+	case Planes:
+		to = slices.Grow(to[:0], int(min(size, chunk.Max)))[:min(size, chunk.Max)]
+		if err := c.decodePlanes(to, stored); err != nil {
 			return nil, corruptErrorf("compressed chunk: %v", err)
 		}
 	default:

@@ -87,6 +87,8 @@ type Result struct {
 	// LostEnd is the position of the newest readable one beyond that batch, which the log must once have reached.
 	BadSpareSnapshots []bucket.Snapshot
 	LostEnd           replica.Position
+	// Images lists the images, which Run does not look at.
+	Images []bucket.Snapshot
 
 	// State is the most complete state that could be read. IsLogIntact is true if the base and the batches alone
 	// lead to State. LacksRows is true if State lacks the rows of some batch or snapshot.
@@ -215,6 +217,7 @@ func (c *checker) checkKeys(ctx context.Context) error {
 
 func (c *checker) listSnapshots(ctx context.Context) error {
 	all, err := c.Bucket.Snapshots(ctx)
+	c.Images = bucket.Images(all)
 	for _, s := range all {
 		if s.Kind == bucket.SnapshotSpare {
 			c.spareSnapshots = append(c.spareSnapshots, s)

@@ -132,7 +132,7 @@ func (c *gcAttempt) writeTombstone(ctx context.Context, n int64) (err error) {
 func (c *gcAttempt) planObsoleteObjects(ctx context.Context) error {
 	for _, s := range c.snapshots {
 		outdated := s.Kind == bucket.SnapshotRegular && s.Number <= c.base.Number && s.Path() != bucket.SnapshotOf(c.base).Path()
-		if outdated || s.Kind == bucket.SnapshotLegacyImage {
+		if outdated || s.Kind == bucket.SnapshotImage && !c.keepsImage(ctx, s) {
 			c.obsoleteObjects = append(c.obsoleteObjects, objectstore.ObjectMeta{Path: s.Path(), Size: s.Size})
 			c.plan.Snapshots++
 			c.plan.LogBytes += s.Size
@@ -152,6 +152,16 @@ func (c *gcAttempt) planObsoleteObjects(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// keepsImage reports whether an image is the newest, the log continues it, and it has no row that was forgotten since.
+func (c *gcAttempt) keepsImage(ctx context.Context, s bucket.Snapshot) bool {
+	images := bucket.Images(c.snapshots)
+	if s != images[len(images)-1] || s.Number < c.base.Number || c.log.Last == nil {
+		return false
+	}
+	image, err := c.bucket.OpenImage(ctx, s)
+	return err == nil && image.After.After.Forgets == c.log.Last.After.Forgets
 }
 
 // deleteObsoleteObjects deletes the planned snapshots and bundles. If the new base is not trusted yet, it keeps the

@@ -2,12 +2,12 @@ package lazy
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/db/replica"
-	"github.com/stardustdb/stardust/internal/storage/catalog"
 	"github.com/stardustdb/stardust/internal/storage/chunk"
 )
 
@@ -60,36 +60,27 @@ func (e *epoch) endPack() {
 	e.isFetching = false
 }
 
-// countMiss notes that a chunk has needed a request of its own, and may start the download of its pack.
-func (s nearbySource) countMiss(ctx context.Context, c *catalog.Chunk) {
-	f := s.f
-	if c.Size > chunk.Min || !f.keeper.KeepsBulkReads() {
-		return
-	}
-	missed, err := f.lookUpLocations(ctx, []replica.ChunkRef{{Chunk: c.ID, Size: c.Size}})
-	if err != nil || missed[0].Locations == nil {
+// countMiss notes that a chunk has needed a request of its own, and may start the download of its pack. missed may be nil.
+func (f *Fetcher) countMiss(missed *replica.Whereabouts) {
+	if missed == nil || missed.Chunk.Size > chunk.Min || f.cache == nil || !f.keepsBulkReads() {
 		return
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if !f.closed && f.epoch.beginsPack(c.Size, missed[0].Locations, int64(f.keep)) {
+	if !f.closed && f.epoch.beginsPack(missed.Chunk.Size, missed.Locations, f.cache.Limit) {
 		f.work.Go(func() {
 			defer f.epoch.endPack()
-			s.fetchAndWait(f.ctx, f.wholePackOf(f.ctx, missed)[1:])
+			f.fetchAndWait(f.ctx, f.wholePackOf(f.ctx, []replica.Whereabouts{*missed})[1:])
 		})
 	}
 }
 
-// fetchAndWait downloads those of the chunks that no replica of this machine has. Whoever reads one meets any error.
-func (s nearbySource) fetchAndWait(ctx context.Context, chunks []replica.Whereabouts) {
-	refs := make([]replica.ChunkRef, len(chunks))
+// fetchAndWait downloads those of the chunks that this machine lacks. Whoever reads one meets any error.
+func (f *Fetcher) fetchAndWait(ctx context.Context, chunks []replica.Whereabouts) {
+	f.fetchMissing(ctx, slices.Clone(chunks))
 	for i := range chunks {
-		refs[i] = replica.ChunkRef{Chunk: chunks[i].Chunk.ID, Size: chunks[i].Chunk.Size}
-	}
-	s.HintReads(ctx, refs)
-	for _, ref := range refs {
-		if flying, waiter := s.f.join(ref.Chunk, nil); flying != nil {
-			_ = s.f.wait(ctx, flying, waiter)
+		if flying, waiter := f.join(chunks[i].Chunk.ID, nil); flying != nil {
+			_ = f.wait(ctx, flying, waiter)
 		}
 	}
 }

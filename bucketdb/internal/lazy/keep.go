@@ -18,7 +18,7 @@
 // A [Fetcher] reads a chunk like this:
 //
 //  1. It joins the running request for the chunk, or starts a request that also covers the nearby chunks.
-//  2. The chunks that arrive are verified, handed to their readers, and stored by a replica.Keeper.
+//  2. The chunks that arrive are verified, handed to their readers, and stored by a replica.Keeper or in a packcache.Dir.
 //  3. If the pack is gone, it finds the new location in the log, and tries again.
 //
 // A bulk reader of many files plans ahead, and asks for thousands of chunks at once. Those chunks are sorted by

@@ -204,7 +204,7 @@ def test_a_forked_child_keeps_no_slot_of_its_dead_parent(url, new_machine):
         parent.stdout.readline()
         assert parent.wait() == 0
         stardust.Database(url).close()
-    assert len(list(cache.rglob("replica"))) == 1
+    assert len(list(cache.rglob("slot-*/replica"))) == 1
 
 
 def test_fsspec_opens_once_and_reads_a_list_together(url):

@@ -2,6 +2,7 @@
 
 import os
 import random
+import shutil
 import sys
 
 import stardust
@@ -56,6 +57,26 @@ def count(db):
         return number
 
     return db.atomically(add)
+
+
+def erase(db):
+    path = f"/secret-{os.urandom(8).hex()}"
+    db.write_bytes(path, os.urandom(100_000))
+    db.erase(path)
+    return 0
+
+
+def delete_cache(_):
+    shutil.rmtree(os.path.expanduser("~/.cache/stardust"), ignore_errors=True)
+    return 0
+
+
+def crowd(db):
+    with db.transaction() as tx:
+        top = os.urandom(8).hex()
+        for number in range(2100):
+            tx.write_bytes(f"/crowds/{top}/{number}", b"")
+    return 0
 
 
 def verify(db):

@@ -35,18 +35,10 @@ func (e *Engine) Backup(ctx context.Context, path string, progress func(ChunkPro
 	return writeNewFile(path, e.options.Logger, e.Container.Sealing(), func(target *File) error { return b.write(ctx, target) })
 }
 
-// CopyTables copies a partial file to a new one that has no content. It fails if some content is not known to be in
-// the bucket.
-func (e *Engine) CopyTables(ctx context.Context, path string) error {
-	b := backup{engine: e, omitsContent: true}
-	return writeNewFile(path, e.options.Logger, e.Container.Sealing(), func(target *File) error { return b.write(ctx, target) })
-}
-
-// backup holds the state of one call of Engine.Backup or Engine.CopyTables.
+// backup holds the state of one call of Engine.Backup.
 type backup struct {
-	engine       *Engine
-	onProgress   func(ChunkProgress)
-	omitsContent bool
+	engine     *Engine
+	onProgress func(ChunkProgress)
 
 	mu       sync.Mutex
 	progress ChunkProgress
@@ -92,10 +84,6 @@ func (b *backup) write(ctx context.Context, target *File) error {
 	if err := copied.Migrate(ctx); err != nil {
 		return errors.Join(err, copied.Close())
 	}
-	if b.omitsContent {
-		err := copied.Write(ctx, func(tx *catalog.Tx) error { return cmp.Or(dropRowsOfSource(tx), evictAllChunks(tx)) })
-		return errors.Join(err, copied.Close())
-	}
 	err = runWhileCheckingTables(ctx, copied, func(ctx context.Context) error {
 		if err := copied.Write(ctx, dropRowsOfSource); err != nil {
 			return err
@@ -111,27 +99,6 @@ func (b *backup) write(ctx context.Context, target *File) error {
 // dropRowsOfSource deletes from copied tables the rows that only make sense in the file that they came from.
 func dropRowsOfSource(tx *catalog.Tx) error {
 	return cmp.Or(tx.DropRetainedRowsExcept(catalog.RetainedRows{}), tx.DiscardRecordCopies())
-}
-
-// evictAllChunks marks every chunk as missing from the file.
-func evictAllChunks(tx *catalog.Tx) error {
-	for after := int64(0); ; {
-		var batch []catalog.Chunk
-		err := tx.LocalChunks(after, func(c *catalog.Chunk) bool {
-			batch = append(batch, *c)
-			return len(batch) < maxBackupBatchChunks
-		})
-		if err != nil || len(batch) == 0 {
-			return err
-		}
-		for _, c := range batch {
-			isEvicted, err := tx.EvictChunk(c.ID, c.Offset)
-			if err != nil || !isEvicted {
-				return cmp.Or(err, fmt.Errorf("the location of chunk %v in the bucket is unknown", c.Digest))
-			}
-			after = c.ID
-		}
-	}
 }
 
 // runWhileCheckingTables runs work, and concurrently checks a snapshot of the tables from before work began. With small

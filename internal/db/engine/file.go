@@ -57,11 +57,8 @@ func (f *File) Identity() string {
 
 // Size returns the file's length in bytes.
 func (f *File) Size() (int64, error) {
-	info, err := os.Stat(f.Container.Path())
-	if err != nil {
-		return 0, err
-	}
-	return info.Size(), nil
+	size, _, err := f.Container.Sizes()
+	return size, err
 }
 
 // initHeap tells the heap which records are in use, so that the heap may reuse the other space. It refuses a file
@@ -71,6 +68,12 @@ func (f *File) Size() (int64, error) {
 // are appended after the end of the file. That is safe once no row is known to point there. After a clean close the
 // superblock guarantees this. After a crash only the rows can show it. A running writer has checked that already.
 func (f *File) initHeap(v *catalog.View, c *catalog.Catalog, readOnly bool) error {
+	switch {
+	case f.Container.IsSparse() && readOnly:
+		return nil
+	case f.Container.IsSparse() && !v.MayHaveLocalChunks():
+		return f.Heap.SetLive(func(func(heap.Location, error) bool) {})
+	}
 	closedCleanly := f.Container.WasClosedCleanly()
 	var end int64
 	var err error
@@ -274,7 +277,7 @@ func (e *Engine) checkAfterCrash(ctx context.Context, v *catalog.View) error {
 	if e.Container.HasDiscardedLastCommit() {
 		return e.checkLastCommitWasDiscarded(ctx, v)
 	}
-	if !e.Container.HasUnacknowledgedCommits() || e.options.AcceptMissingChunks {
+	if !e.Container.HasUnacknowledgedCommits() || e.options.AcceptMissingChunks || e.Container.IsSparse() {
 		return nil
 	}
 	chunks, bytes := 0, int64(0)

@@ -40,6 +40,7 @@ type Draft struct {
 	hasRecoveredChunks bool   // recoverForgottenChunks has appended records
 
 	releaseUpload func() // nil until Store.PrepareCommit has uploaded the draft to the upstream
+	early         earlyUpload
 
 	newBytes atomic.Int64 // total size of the chunks that the database did not have yet
 
@@ -69,6 +70,9 @@ type draftChunk struct {
 
 // hasOwnRecord reports whether the draft has a new record for the chunk, because no intact record existed.
 func (c *draftChunk) hasOwnRecord() bool { return c.size > 0 && c.existing.state != chunkIntact }
+
+// needsUpload reports whether an upstream lacks the chunk, and only this draft can send it.
+func (c *draftChunk) needsUpload() bool { return c.hasOwnRecord() && c.isNew }
 
 func newDraft(s *Store) *Draft {
 	return &Draft{store: s, number: s.lastDraftNumber.Add(1), chunkIndex: make(map[digest.Digest]uint32)}
@@ -149,20 +153,31 @@ func (d *Draft) addChunk(ctx context.Context, position int, name digest.Digest, 
 		d.newBytes.Add(c.size)
 	}
 	c.firstPosition = position
+	d.early.add(ctx, d.store, &c)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.chunks[i] = c
 	return nil
 }
 
-// addExistingChunk appends a chunk that already has a row and was just verified. It must not run concurrently with
-// other additions to the draft.
-func (d *Draft) addExistingChunk(row *catalog.Chunk) {
+// addExistingChunk appends a chunk from [Store.describeIntact]. It must not run concurrently with other additions to the
+// draft.
+func (d *Draft) addExistingChunk(c existingChunk) {
 	position := d.reservePosition()
-	i, first := d.assignPosition(position, row.Digest)
+	i, first := d.assignPosition(position, c.row.Digest)
 	if first {
-		d.chunks[i] = draftChunk{firstPosition: position, digest: row.Digest, size: row.Size, existing: existingChunk{*row, chunkIntact}}
+		d.chunks[i] = draftChunk{firstPosition: position, digest: c.row.Digest, size: c.row.Size, existing: c}
 	}
+}
+
+// describeIntact describes a chunk that has a row, and needs no new record.
+func (s *Store) describeIntact(ctx context.Context, row *catalog.Chunk) existingChunk {
+	c, ok := s.retainUpstream(ctx, *row)
+	if !ok {
+		c.row = *row
+	}
+	c.state = chunkIntact
+	return c
 }
 
 // storeChunk writes a new record for a chunk, unless the database file has an intact one. In a guest the holder
@@ -302,7 +317,7 @@ func (c *draftChunk) publish(tx *catalog.Tx, exists bool, put func(*catalog.Chun
 		return fresh.ID, true, err
 	case c.hasOwnRecord() && current.Offset == c.location.Offset: // an earlier commit of this draft added the row
 		return current.ID, true, nil
-	case c.existing.state == chunkDamaged && current.Offset == c.existing.row.Offset:
+	case c.existing.state == chunkDamaged && c.existing.readUpstream == nil && current.Offset == c.existing.row.Offset:
 		return current.ID, true, tx.MoveChunk(current.ID, c.location.Offset, c.location.Stored)
 	}
 	return current.ID, false, nil
@@ -337,6 +352,7 @@ func (d *Draft) end(records []heap.Location) {
 	if d.ended.Swap(true) {
 		return
 	}
+	d.early.end()
 	for _, offset := range d.retainedOffsets {
 		d.store.recordRefs.add(offset, -1)
 	}
@@ -420,8 +436,8 @@ func (d *Draft) Chunk(ctx context.Context, name digest.Digest) ([]byte, error) {
 	if c.hasOwnRecord() {
 		return data, s.heap.Read(c.location, name, data)
 	}
-	if !c.spilled {
-		return data, s.heap.Read(RecordLocation(&c.existing.row), name, data) // retainRecord protects this record from reuse
+	if !c.spilled || c.existing.readUpstream != nil {
+		return data, s.readExisting(ctx, &c, data)
 	}
 	var row catalog.Chunk
 	err := d.commitSpilled(ctx)
@@ -435,6 +451,14 @@ func (d *Draft) Chunk(ctx context.Context, name digest.Digest) ([]byte, error) {
 		return nil, err
 	}
 	return data, s.ReadChunk(ctx, row.ID, data)
+}
+
+// readExisting fills data with the verified bytes of a chunk that a draft shares with the database.
+func (s *Store) readExisting(ctx context.Context, c *draftChunk, data []byte) error {
+	if c.existing.readUpstream != nil {
+		return c.existing.readUpstream(ctx, data)
+	}
+	return s.heap.Read(RecordLocation(&c.existing.row), c.digest, data) // retainRecord protects this record from reuse
 }
 
 // find returns the draft's chunk with a digest, and the chunk's bytes if the draft is in memory. It reports false if
@@ -468,7 +492,7 @@ func (d *Draft) indexOfChunks() map[digest.Digest]uint32 {
 // returned function creates the draft, and must be called before the removed records can be reused. Publishing the
 // draft fails with ErrGone if the database file lacks one of the chunks.
 func (s *Store) PrepareRepublish(v *catalog.View, p *catalog.Payload) (func() *Draft, error) {
-	var rows []catalog.Chunk
+	var shared []existingChunk
 	for at := int64(0); at < p.Size; {
 		chunks, _, err := SegmentChunks(v, p, at)
 		if err != nil {
@@ -476,15 +500,15 @@ func (s *Store) PrepareRepublish(v *catalog.View, p *catalog.Payload) (func() *D
 		}
 		for i := range chunks {
 			at += chunks[i].Size
+			shared = append(shared, s.describeIntact(context.Background(), &chunks[i]))
 		}
-		rows = append(rows, chunks...)
 	}
 	return func() *Draft {
 		d := newDraft(s)
 		d.published = Published{Digest: p.Digest, Size: p.Size}
-		for i := range rows {
-			d.retainRecord(&rows[i])
-			d.addExistingChunk(&rows[i])
+		for i := range shared {
+			d.retainRecord(&shared[i].row)
+			d.addExistingChunk(shared[i])
 		}
 		return d
 	}, nil
@@ -624,7 +648,7 @@ func (d *Draft) recoverForgottenChunks(v *catalog.View) error {
 	var data []byte
 	for i := range d.chunks {
 		c := &d.chunks[i]
-		if c.hasOwnRecord() || c.repairsDuplicatePayload || !c.existing.row.IsLocal() {
+		if c.hasOwnRecord() || c.repairsDuplicatePayload || !c.existing.row.IsLocal() && c.existing.readUpstream == nil {
 			continue
 		}
 		if _, found, err := v.ChunkByDigest(c.digest); err != nil {
@@ -635,7 +659,7 @@ func (d *Draft) recoverForgottenChunks(v *catalog.View) error {
 		if int64(cap(data)) < c.size {
 			data = make([]byte, c.size)
 		}
-		if err := d.store.heap.Read(RecordLocation(&c.existing.row), c.digest, data[:c.size]); IsDamage(err) {
+		if err := d.store.readExisting(context.Background(), c, data[:c.size]); IsDamage(err) || err != nil && c.existing.readUpstream != nil {
 			continue // publish then reports ErrGone for this chunk
 		} else if err != nil {
 			return err

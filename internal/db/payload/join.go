@@ -84,7 +84,7 @@ func (j *joiner) add(ctx context.Context, c *catalog.Chunk, data []byte) error {
 		if j.draft.store.holder != nil { // the holder's draft can use only chunks that were sent to it
 			return j.draft.addChunk(ctx, j.draft.reservePosition(), c.Digest, data)
 		}
-		j.draft.addExistingChunk(c)
+		j.draft.addExistingChunk(j.draft.store.describeIntact(ctx, c))
 		return nil
 	}
 	if missing := chunk.Min - len(j.remainder); len(data) >= missing {

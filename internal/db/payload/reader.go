@@ -289,9 +289,16 @@ func (r *Reader) ReadAll(ctx context.Context, data []byte) (err error) {
 	return r.store.explainIfForgotten(ctx, &r.payload, err)
 }
 
+// awaitedPairs is how many pairs of chunks a whole read awaits from an upstream at once. A chunk that arrives before its
+// reader would be read back from the disk, and hashed again.
+const awaitedPairs = 96
+
 func (r *Reader) readChunks(ctx context.Context, data []byte) error {
 	group, inGroup := errgroup.WithContext(ctx)
 	group.SetLimit(readAheadChunks)
+	if r.store.maxHintBytes() > 0 {
+		group.SetLimit(awaitedPairs)
+	}
 	var err error
 	for offset := int64(0); offset < r.payload.Size && err == nil && inGroup.Err() == nil; {
 		var spans []chunkSpan

@@ -232,6 +232,8 @@ func (s *Store) Compress() error {
 type existingChunk struct {
 	row   catalog.Chunk // zero if state is chunkAbsent
 	state chunkState
+	// readUpstream is the result of [CachingUpstream.Retain], or nil. If it is set, the row never gets a new record.
+	readUpstream func(context.Context, []byte) error
 }
 
 type chunkState int
@@ -261,6 +263,9 @@ func (s *Store) findExistingChunk(ctx context.Context, d digest.Digest, data []b
 	s.recordRefs.lookupMu.RUnlock()
 	if err != nil || !found {
 		return existingChunk{}, err
+	}
+	if cached, ok := s.retainUpstream(ctx, out.row); ok {
+		return cached, nil
 	}
 	if !out.row.IsLocal() {
 		out.state = chunkDamaged // storing the uploaded bytes saves a later request to the bucket

@@ -39,7 +39,6 @@ var ErrNotThere = errors.New("content stays in the file, since the bucket no lon
 type evictor struct {
 	db      *DB
 	confirm Confirm
-	share   *atomic.Pointer[Share]
 
 	mu   sync.Mutex
 	used map[int64]struct{} // rows that were read lately
@@ -47,6 +46,8 @@ type evictor struct {
 	// fetched counts the bytes that the Keeper has recorded in the tables since the last eviction.
 	// That eviction could not see those chunks, so another is worth trying even if the file has not grown.
 	fetched atomic.Int64
+
+	keepsNothing bool // see Keeper.KeepNothing
 
 	turn *semaphore.Weighted // held during an eviction; guards the fields below
 	most int64               // bytes that the content may take
@@ -93,9 +94,6 @@ func (r *evictor) bound(ctx context.Context) (int64, error) {
 		return math.MaxInt64, err
 	}
 	most, _ := r.diskBound()
-	if share := r.share.Load(); share != nil {
-		most = min(most, share.Bound())
-	}
 	limit, err := strconv.ParseInt(keep, 10, 64)
 	if err != nil {
 		return most, nil // the setting is no size
@@ -122,6 +120,9 @@ func (r *evictor) trim(ctx context.Context, ahead int64) error {
 		return err
 	}
 	defer r.turn.Release(1)
+	if r.keepsNothing {
+		return r.drain(ctx)
+	}
 	var err error
 	r.most, err = r.bound(ctx)
 	if err != nil || r.most == math.MaxInt64 {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -20,19 +19,7 @@ import (
 const (
 	keepBytes = 32 << 20
 	keepDelay = time.Second
-	// sharedKeepDelay is shorter, because other processes can read only what the tables name, and because a pool ends
-	// its workers without notice.
-	sharedKeepDelay = 20 * time.Millisecond
 )
-
-// Share describes a file's part of a cache that it shares with the files of other processes.
-type Share struct {
-	// Bound returns how many bytes the file's content may take now. It may be called concurrently.
-	Bound func() int64
-	// MostKept, if positive, is the number of fetched bytes after which no more are stored. A job that reads more than
-	// the cache holds would otherwise write all of that to the disk, only to evict it. See also [Keeper.KeepsBulkReads].
-	MostKept int64
-}
 
 // Keeper puts chunks that were fetched from elsewhere into the file, in the background.
 // Until the tables name them, they are read from here. All methods but Close may be
@@ -41,8 +28,6 @@ type Keeper struct {
 	db      *DB
 	problem func(error)
 	evictor *evictor // nil when all that was read is kept
-	share   atomic.Pointer[Share]
-	kept    atomic.Int64 // number of fetched bytes that were stored
 
 	// adding is shared while a chunk is on its way into landed. So a Flush after a purge sees all that the purge took.
 	adding sync.RWMutex
@@ -76,36 +61,11 @@ func (d *DB) NewKeeper(confirm Confirm, problem func(error)) *Keeper {
 	k := &Keeper{db: d, problem: problem, landed: make(map[int64]landed), came: make(chan struct{}, 1), full: make(chan struct{}, 1), stop: make(chan struct{})}
 	k.turn = semaphore.NewWeighted(1)
 	if confirm != nil {
-		k.evictor = &evictor{db: d, confirm: confirm, share: &k.share, turn: semaphore.NewWeighted(1), used: make(map[int64]struct{})}
+		k.evictor = &evictor{db: d, confirm: confirm, turn: semaphore.NewWeighted(1), used: make(map[int64]struct{})}
 	}
 	k.unregister = d.parts.Payloads.AddFlusher(k)
 	k.work.Go(k.run)
 	return k
-}
-
-// SetShare makes the file a part of a shared cache.
-func (k *Keeper) SetShare(s *Share) { k.share.Store(s) }
-
-// KeepsBulkReads reports whether the content of a job such as an export is to be stored in the file. It is not if
-// Share.MostKept is set: such a reader rarely repeats the job, and storing small files slows it by half. k may be nil.
-func (k *Keeper) KeepsBulkReads() bool {
-	if k == nil {
-		return false
-	}
-	s := k.share.Load()
-	return s == nil || s.MostKept <= 0
-}
-
-func (k *Keeper) hasKeptEnough() bool {
-	s := k.share.Load()
-	return s != nil && s.MostKept > 0 && k.kept.Load() >= s.MostKept
-}
-
-func (k *Keeper) flushDelay() time.Duration {
-	if k.share.Load() != nil {
-		return sharedKeepDelay
-	}
-	return keepDelay
 }
 
 // Add compares a chunk's bytes with its digest, and keeps them. c must match the
@@ -114,8 +74,8 @@ func (d *DB) Add(ctx context.Context, k *Keeper, c *catalog.Chunk, data []byte) 
 	if err := (Chunk{c.ID, c.Digest, c.Size}).Verify(data); err != nil {
 		return err
 	}
-	if k == nil || k.WakeIfFull() || k.hasKeptEnough() {
-		d.parts.Payloads.CacheChunk(c.ID, data)
+	if k == nil || k.WakeIfFull() {
+		d.CacheInMemory(c.ID, data)
 		return nil
 	}
 	k.adding.RLock()
@@ -143,13 +103,15 @@ func (d *DB) Add(ctx context.Context, k *Keeper, c *catalog.Chunk, data []byte) 
 		return nil
 	}
 	k.landed[c.ID] = landed{*c, location}
-	k.kept.Add(location.Stored)
 	signal(k.came)
 	if k.bytes += location.Stored; k.bytes >= keepBytes {
 		signal(k.full)
 	}
 	return nil
 }
+
+// CacheInMemory offers the verified bytes of the chunk with a row id to the cache in memory.
+func (d *DB) CacheInMemory(row int64, data []byte) { d.parts.Payloads.CacheChunk(row, data) }
 
 // Read fills data with a chunk that has landed and is not named yet, and reports whether
 // it was one.
@@ -190,7 +152,7 @@ func (k *Keeper) run() {
 			return
 		case <-k.came:
 		}
-		timer := time.NewTimer(k.flushDelay())
+		timer := time.NewTimer(keepDelay)
 		select {
 		case <-k.stop:
 		case <-k.full:

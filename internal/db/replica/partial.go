@@ -30,13 +30,13 @@ func (d *DB) SetKeep(ctx context.Context, keep string) error {
 	return d.aside(ctx, false, func(tx *catalog.Tx) error { return tx.MakePartial(keep) })
 }
 
-// settingKnownHead names the setting of KnownHead.
-const settingKnownHead = "head"
+// SettingKnownHead names the setting of KnownHead.
+const SettingKnownHead = "head"
 
 // KnownHead returns what SetKnownHead has stored, or "".
 func (d *DB) KnownHead(ctx context.Context) (head string, err error) {
 	err = d.read(ctx, func(v *catalog.View) (err error) {
-		head, err = v.Setting(settingKnownHead)
+		head, err = v.Setting(SettingKnownHead)
 		return err
 	})
 	return head, err
@@ -44,7 +44,7 @@ func (d *DB) KnownHead(ctx context.Context) (head string, err error) {
 
 // SetKnownHead stores a description of the last batch that the file has of its bucket.
 func (d *DB) SetKnownHead(ctx context.Context, head string) error {
-	return d.aside(ctx, false, func(tx *catalog.Tx) error { return tx.SetSetting(settingKnownHead, head) })
+	return d.aside(ctx, false, func(tx *catalog.Tx) error { return tx.SetSetting(SettingKnownHead, head) })
 }
 
 // MakeLive has a partial file refuse every commit that no upstream takes. MakeWhole ends that.
@@ -71,9 +71,6 @@ func (d *DB) MayHaveCommitsAfter(ctx context.Context, revision int64) bool {
 
 // TakeWatched reports whether MayHaveCommitsAfter was called since the last call, and so somebody waits for commits.
 func (d *DB) TakeWatched() bool { return d.parts.Watched.Swap(false) }
-
-// ContentBytes returns how many bytes of the file its content takes.
-func (d *DB) ContentBytes() (int64, error) { return d.parts.Heap.Used() }
 
 // SetGuestsConsistent stores the same for the other processes of a live file.
 func (d *DB) SetGuestsConsistent(ctx context.Context, on bool) error {
@@ -132,6 +129,11 @@ func (d *DB) PutLocations(ctx context.Context, locations []PackLocations) error 
 		}
 		return nil
 	})
+}
+
+// EachLocations calls fn with the locations of all chunks of a partial file, some of one pack at a time.
+func (d *DB) EachLocations(ctx context.Context, fn func(*PackLocations)) error {
+	return d.read(ctx, func(v *catalog.View) error { return v.EachLocations(fn) })
 }
 
 // Locator returns where a bucket has a chunk, and whether it has it.

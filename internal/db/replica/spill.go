@@ -14,7 +14,7 @@ import (
 // Bounds on the bytes that are written between two evictions. Each step costs a round trip.
 const (
 	leastStep = 1 << 20
-	mostStep  = 128 << 20
+	mostStep  = 256 << 20
 )
 
 // BoundWrites keeps the content of a file whose commits go upstream within about limit bytes,

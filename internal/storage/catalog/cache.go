@@ -269,6 +269,7 @@ type Content struct {
 type FileSummary struct {
 	Mode     fs.FileMode
 	Modified time.Time
+	IsLink   bool
 }
 
 // AttributeObject is the attributes of one version of a node.

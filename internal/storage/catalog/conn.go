@@ -257,8 +257,25 @@ type pool struct {
 	connect func() (*conn, error)
 	inUse   chan struct{} // holds a token for each connection in use
 
+	// returned gets a token for each connection that is given back. It is nil unless the pool makes do with the
+	// connections that it has, once it can open no more.
+	returned chan struct{}
+
 	mu   sync.Mutex
 	idle []*conn
+}
+
+// fill opens connections until so many are idle.
+func (p *pool) fill(count int) error {
+	for len(p.idle) < count {
+		made, err := p.connect()
+		if err != nil {
+			return err
+		}
+		p.idle = append(p.idle, made)
+	}
+	p.returned = make(chan struct{}, cap(p.inUse))
+	return nil
 }
 
 func newPool(size int, connect func() (*conn, error)) *pool {
@@ -287,10 +304,26 @@ func (p *pool) borrow(ctx context.Context) (*conn, error) {
 		return got, nil
 	}
 	made, err := p.connect()
+	if err != nil && p.returned != nil {
+		made, err = p.awaitIdle(ctx)
+	}
 	if err != nil {
 		<-p.inUse
 	}
 	return made, err
+}
+
+func (p *pool) awaitIdle(ctx context.Context) (*conn, error) {
+	for {
+		if got := p.takeIdle(); got != nil {
+			return got, nil
+		}
+		select {
+		case <-p.returned:
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
 }
 
 // borrowIdle takes an idle connection, or returns nil if there is none. It never waits and never opens a
@@ -329,6 +362,10 @@ func (p *pool) giveBack(c *conn) {
 	p.mu.Lock()
 	p.idle = append(p.idle, c)
 	p.mu.Unlock()
+	select {
+	case p.returned <- struct{}{}:
+	default:
+	}
 	<-p.inUse
 }
 

@@ -115,6 +115,14 @@ func NodeRemoval(n *Node) []Fact {
 	return facts
 }
 
+// BeginsDirectoryRemoval reports whether facts begin with the [NodeRemoval] of a directory.
+func BeginsDirectoryRemoval(facts []Fact) bool {
+	retracts := func(i int, attribute string) bool {
+		return i < len(facts) && facts[i].Attribute == attribute && facts[i].Entity == facts[0].Entity && facts[i].Value.Kind == (Value{}).Kind
+	}
+	return retracts(0, AttributeParent) && retracts(1, AttributeName) && !retracts(2, AttributeDigest)
+}
+
 const (
 	recordVersion = 1
 	// maxFacts bounds what a decoder allocates for: the removal of a million nodes, each

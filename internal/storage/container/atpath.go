@@ -18,8 +18,25 @@ import (
 
 // CheckStillAtPath returns ErrMoved if later writes would be lost: the open file is no longer at its path, a writer's
 // WAL or shared-memory file was removed or replaced, or another file was copied over the open file. Other failures,
-// such as a directory that is no longer searchable, are ignored.
+// such as a directory that is no longer searchable, are ignored. The writer of a sparse file needs no names.
 func (c *Container) CheckStillAtPath() error {
+	if c.base != nil && c.changesAllowed.Load() {
+		return c.disk.checkNotOverwritten()
+	}
+	return c.checkNames()
+}
+
+// CheckNewConnection returns ErrMoved if a SQLite connection that has just made its first read may not share the WAL's
+// index with the others. It must not be used then.
+func (c *Container) CheckNewConnection() error {
+	if c.base == nil || c.readOnly {
+		return nil // each commit checks the names
+	}
+	c.shmWatcher.check(c.shmPath())
+	return c.checkNames()
+}
+
+func (c *Container) checkNames() error {
 	if err := c.checkMainFileAtPath(); err != nil {
 		return err
 	}

@@ -584,7 +584,9 @@ func (l *bufferedWAL) Sync(vfs.SyncFlag) error {
 	if err := syncFile(f); err != nil || l.isNameDurable || l.c.CheckStillAtPath() != nil {
 		return err
 	}
-	err = syncDir(l.c.dir(), nil)
+	if err = syncDir(l.c.dir(), nil); l.c.base != nil && errors.Is(err, fs.ErrNotExist) {
+		err = nil
+	}
 	l.isNameDurable = err == nil
 	return err
 }

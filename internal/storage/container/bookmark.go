@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"io/fs"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -209,6 +210,9 @@ func (c *Container) updateRemoteList(change func(*remoteList)) error {
 		return fmt.Errorf("%w: a writer on another machine has locked it", ErrReadOnly)
 	}
 	f, _, err := openFile(c.path, false)
+	if c.IsSparse() && errors.Is(err, fs.ErrNotExist) {
+		return nil // nobody will open it again
+	}
 	if err != nil {
 		return err
 	}

@@ -23,6 +23,7 @@ type Container struct {
 	readOnly          bool
 	immutable         bool        // a reader that locks writers out, and uses none of SQLite's locks, WAL or shared memory
 	overlay           *walOverlay // the WAL's pages for an immutable reader; nil if there are none
+	base              *base       // nil unless the file is sparse
 	disk              *disk
 	locks             *locks
 	pins              pins
@@ -158,7 +159,7 @@ func (c *Container) close(beforeUnlock func() error) error {
 		err = beforeUnlock()
 	}
 	c.pins.markClosed()
-	return errors.Join(err, c.overlay.close(), c.disk.file.Close(), c.locks.Close(), c.disk.lockFile.release())
+	return errors.Join(err, c.overlay.close(), c.base.close(), c.disk.file.Close(), c.locks.Close(), c.disk.lockFile.release())
 }
 
 // finalizeFile prepares the file for closing. It makes the file's size and the superblock's tail equal to c.tail,

@@ -57,16 +57,9 @@ func create(path string, o *Options) (err error) {
 
 // writeEmpty writes a database without tables and makes it durable.
 func writeEmpty(d *disk, o *Options) error {
-	s := &superblock{version: plainVersion, generation: 1, tail: headSize + minExtent + trailerSize, trailerOffset: headSize + minExtent}
-	s.extents = s.extents.appended(Extent{headSize, minExtent})
-	_, _ = rand.Read(s.identity[:]) // rand.Read never fails
-	var keys *seal.Keys
-	if o.Encryption != nil {
-		s.version, s.keySlots = encryptedVersion, o.Encryption.Slots
-		keys = o.Encryption.Key.Of(s.identity, o.NonceObserver)
-	}
+	s, keys := newSuperblock(NewIdentity(), o.Encryption, o.NonceObserver)
 	sums := newPageChecksummer(s.identity, keys)
-	if err := writeBlankPages(d, sums, s.extents[0], 0); err != nil {
+	if err := writeBlankPages(d, sums, Extent{headSize, minExtent}, 0); err != nil {
 		return err
 	}
 	first := firstPage(s.reservedBytes())
@@ -74,7 +67,27 @@ func writeEmpty(d *disk, o *Options) error {
 	if err := d.write(headSize, first); err != nil {
 		return err
 	}
-	slot, rest := signSuperblock(s.encode(), keys), padToPage(signControlRecord((&controlRecord{sequence: 1, isTemporary: o.Temporary}).encode(), keys))
+	return finishNewFile(d, s, keys, minExtent, o.Temporary)
+}
+
+// NewIdentity returns the identity for a new file.
+func NewIdentity() (identity [16]byte) {
+	_, _ = rand.Read(identity[:]) // rand.Read never fails
+	return identity
+}
+
+// newSuperblock returns the superblock of a new file, without its layout. The keys are nil if sealing is.
+func newSuperblock(identity [16]byte, sealing *Sealing, watch seal.Watch) (*superblock, *seal.Keys) {
+	if sealing == nil {
+		return &superblock{version: plainVersion, generation: 1, identity: identity}, nil
+	}
+	return &superblock{version: encryptedVersion, generation: 1, identity: identity, keySlots: sealing.Slots}, sealing.Key.Of(identity, watch)
+}
+
+// finishNewFile writes the head and the trailer around the pages of a new file, and makes the file durable.
+func finishNewFile(d *disk, s *superblock, keys *seal.Keys, pageBytes int64, isTemporary bool) error {
+	s.extents, s.trailerOffset, s.tail = extents{{headSize, pageBytes}}, headSize+pageBytes, headSize+pageBytes+trailerSize
+	slot, rest := signSuperblock(s.encode(), keys), padToPage(signControlRecord((&controlRecord{sequence: 1, isTemporary: isTemporary}).encode(), keys))
 	if err := d.write(s.trailerOffset, slot, rest); err != nil {
 		return err
 	}

@@ -17,6 +17,7 @@
 //     WAL's index (FILE-shm), and on a network share a lock file.
 //   - The holder is the process that has the file open for writing. It holds a lock that the operating system drops
 //     when the process dies.
+//   - A sparse file has only the pages in which it differs from another file, its base; see sparse.go.
 //
 // Each [Container] registers its own SQLite VFS, which maps the pages of the main database to extents of the file.
 // SQLite's locks and shared memory come from the driver's default VFS. The auxiliary files normally exist only

@@ -58,6 +58,9 @@ func (c *Container) reservePages(need int64) error {
 		capacity += c.superblock.nextExtentSize(need)
 	}
 	spare := min(capacity-need, c.FreeSpace()/spareSpaceDivisor) / PageSize * PageSize
+	if c.base != nil {
+		spare = min(spare, c.base.mostSpare(need))
+	}
 	err := c.growPages(capacity, need+spare)
 	if isNoSpace(err) && spare > 0 {
 		err = c.growPages(capacity, need)

@@ -41,7 +41,11 @@ func newWALFile(c *Container) *walFile {
 	if !c.readOnly {
 		c.shmWatcher.check(c.shmPath())
 	}
-	return &walFile{bufferedWAL: &bufferedWAL{c: c}, c: c, hook: c.hook, firstFrameWithoutChecksum: math.MaxInt64, lastHeaderFrame: -1}
+	f := &walFile{bufferedWAL: &bufferedWAL{c: c}, c: c, hook: c.hook, firstFrameWithoutChecksum: math.MaxInt64, lastHeaderFrame: -1}
+	if c.base != nil && !c.readOnly {
+		_, _ = f.open(!c.changesAllowed.Load()) // while it has a name; its first use reports a failure
+	}
+	return f
 }
 
 // Close implements vfs.File.

@@ -1,6 +1,7 @@
 package container
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -79,7 +80,7 @@ func (f *mainFile) readPage(p []byte, off int64) error {
 		return err
 	}
 	for range maxReadAttempts {
-		n, err := f.c.disk.readAt(p, at)
+		n, err := f.c.readStoredPage(p, off, at)
 		if n < PageSize && !isEOF(err) {
 			return vfs.SystemError(fmt.Errorf("read page %d at offset %d of %s: %w", off/PageSize+1, at, f.c.path, err), sqlite3.IOERR_READ)
 		}
@@ -179,6 +180,7 @@ func (f *mainFile) writePage(off int64) error {
 	if err != nil {
 		return err
 	}
+	f.c.base.noteWritten(off)
 	return f.c.lostWriteDetector.write(f.page[:], off, func() error {
 		f.c.pageChecksummer.checksumOrEncrypt(f.page[:], off)
 		return writeError(f.c.disk.writePage(at, f.page[:]))
@@ -233,7 +235,7 @@ func (c *Container) databaseSize(p []byte) (int64, error) {
 	}
 	at, _ := c.pageExtents.Load().locate(0) // there is always an extent
 	for range maxReadAttempts {
-		if n, err := c.disk.readAt(p, at); n < PageSize && !isEOF(err) {
+		if n, err := c.readStoredPage(p, 0, at); n < PageSize && !isEOF(err) {
 			return 0, fmt.Errorf("read the first page of %s: %w", c.path, err)
 		}
 		if c.pageChecksummer.check(p, 0) && c.lostWriteDetector.verifyPage(p, 0) {
@@ -245,7 +247,7 @@ func (c *Container) databaseSize(p []byte) (int64, error) {
 
 // Sync implements vfs.File.
 func (f *mainFile) Sync(vfs.SyncFlag) error {
-	return syncError(f.c.disk.sync(SyncPages))
+	return syncError(cmp.Or(f.c.base.syncList(), f.c.disk.sync(SyncPages)))
 }
 
 // syncError converts a sync's error for SQLite. A full disk becomes SQLITE_FULL, since some file systems detect it

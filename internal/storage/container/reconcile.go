@@ -333,7 +333,7 @@ func (m *pageImage) Page(number int64, p []byte) (bool, error) {
 	if !ok {
 		return false, nil
 	}
-	n, err := m.c.disk.readAt(p[:PageSize], at)
+	n, err := m.c.readStoredPage(p[:PageSize], off, at)
 	if n < PageSize {
 		if isEOF(err) {
 			err = nil

@@ -61,7 +61,7 @@ func (c *Container) withConnection(fn func(*sqlite3.Conn) error) error {
 		return err
 	}
 	err = system.CatchMappingFault(func() error {
-		err := cmp.Or(conn.BusyTimeout(busyTimeout), conn.Exec(strings.Join(Pragmas(), ";")), conn.BusyTimeout(0))
+		err := cmp.Or(conn.BusyTimeout(busyTimeout), conn.Exec(strings.Join(Pragmas(), ";")), conn.BusyTimeout(0), c.CheckNewConnection())
 		if err == nil {
 			err = fn(conn)
 		}
@@ -198,7 +198,7 @@ func (d *containerVFS) openMain(name *vfs.Filename, flags vfs.OpenFlag) (vfs.Fil
 	}
 	// If the database has moved, SQLite has just opened another file, and would use that file's locks and auxiliary
 	// files.
-	if err := d.c.CheckStillAtPath(); err != nil {
+	if err := d.c.checkNames(); err != nil {
 		return nil, flags, vfs.SystemError(errors.Join(err, file.Close()), sqlite3.CANTOPEN)
 	}
 	m := &mainFile{File: file, c: d.c, shm: vfsutil.WrapSharedMemory(file)}

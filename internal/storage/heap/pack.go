@@ -49,7 +49,8 @@ type packer struct {
 // pack returns the header and the body of a compressed chunk, valid until the
 // next call, or nil when it is to be stored as it is.
 func (p *packer) pack(name digest.Digest, data []byte) (*header, []byte) {
-	if !codec.IsPromising(p.encoder, data, p.buffer(codec.SampleSize)) {
+	planes := codec.ChoosePlanes(p.encoder, data)
+	if planes == 0 && !codec.IsPromising(p.encoder, data, p.buffer(codec.SampleSize)) {
 		return nil, nil
 	}
 	out := p.buffer(len(data))
@@ -62,7 +63,11 @@ func (p *packer) pack(name digest.Digest, data []byte) (*header, []byte) {
 		if cap(out)-begin < len(block)+packSlack {
 			return nil, nil
 		}
-		out = p.encoder.EncodeAll(block, out)
+		if planes > 0 {
+			out = codec.AppendPlanes(out, block, planes, p.encoder)
+		} else {
+			out = p.encoder.EncodeAll(block, out)
+		}
 		if len(out)-begin > codec.Worthwhile(len(block)) {
 			out = append(out[:begin], block...)
 		}
@@ -121,6 +126,12 @@ func (u *unpacker) block(h *header, i int, p, stored []byte) error {
 	d, err := u.decoder()
 	if err != nil {
 		return err
+	}
+	if codec.IsPlanes(stored) {
+		if rest, err := codec.DecodePlanes(p, stored, d); err != nil || len(rest) > 0 {
+			return fmt.Errorf("%w: block %d: %w", ErrCorrupt, i, codec.ErrMalformedPlanes)
+		}
+		return nil
 	}
 	// With room after the block the decoder copies in wide steps, which is worth a detour.
 	const slack = 64

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/crc32"
 
+	"github.com/stardustdb/stardust/internal/storage/codec"
 	"github.com/stardustdb/stardust/internal/storage/container"
 	"github.com/stardustdb/stardust/internal/storage/digest"
 	"github.com/stardustdb/stardust/internal/storage/seal"
@@ -14,7 +15,7 @@ import (
 
 // BlockSize is how many bytes of a chunk each checksum covers, and are compressed
 // together. The last block of a chunk may be shorter.
-const BlockSize = 64 << 10
+const BlockSize = codec.BlockSize
 
 // MaxSize is the largest chunk that a record can hold, in bytes.
 const MaxSize = 64 << 20

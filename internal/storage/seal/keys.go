@@ -73,6 +73,15 @@ func (k Key) Objects(identity [16]byte) *Cipher {
 	return newCipher(k.derive(identity[:], "objects"), nil)
 }
 
+// CachedContent returns the block cipher for the cached packs of the bucket with the given identity.
+func (k Key) CachedContent(identity [16]byte) cipher.Block {
+	block, err := aes.NewCipher(k.derive(identity[:], "cached content"))
+	if err != nil {
+		panic("seal: " + err.Error()) // the key has the right size
+	}
+	return block
+}
+
 // Files returns the cipher for each [File] beside a database.
 func (k Key) Files() *Cipher { return newCipher(k.derive(nil, "files"), nil) }
 

@@ -34,7 +34,7 @@ func newInfoCommand(e *cli.Env) *cobra.Command {
 				}
 				if e.UsesBucket(args[0]) { // these fields would describe the replica in the cache, not the bucket
 					info.Path, info.Identity, info.Format, info.FileSize = open.Redacted(args[0]), "", 0, 0
-					info.Compression, info.StoredBytes, info.MissingChunks, info.MissingBytes = "", 0, 0, 0
+					info.Compression, info.MissingChunks, info.MissingBytes = "", 0, 0
 				}
 				kept := readRetention(cmd.Context(), e, s.DB)
 				if e.UsesBucket(args[0]) {
@@ -127,7 +127,7 @@ func (r *retentionInfo) print(e *cli.Env) {
 }
 
 func printInfo(e *cli.Env, info *stardust.Info, size *cli.SizeFormat) {
-	ofFiles := []string{"format", "identity", "file size", "stored", "compression", "indexes"} // a bucket has no Format
+	ofFiles := []string{"format", "identity", "file size", "compression", "indexes"} // a bucket has no Format
 	for _, line := range []struct{ label, value string }{
 		{"path", e.Name(info.Path)},
 		{"format", fmt.Sprint(info.Format)},

@@ -54,6 +54,7 @@ func (o *Opener) openBucket(ctx context.Context, text string, options *stardust.
 	if err != nil {
 		return nil, openingError(text, o.AdviseOnNoDatabase(err, ""))
 	}
+	context.AfterFunc(ctx, opened.Interrupt)
 	db := new(Database)
 	o.adopt(ctx, db, opened.Replica, opened.Store, opened.Close)
 	return db, nil
@@ -143,8 +144,6 @@ func (o *Opener) CreateBucket(ctx context.Context, text string) error {
 		return err
 	})
 }
-
-var errCacheGone = errors.New("the cache was deleted while this command used it; what it had committed is in the bucket, so run it again for the rest")
 
 // fullCacheError says what to do about a cache without room.
 func fullCacheError(err error) error {

@@ -33,7 +33,7 @@ func TestAWriteOnAFullDiskNamesTheDatabase(t *testing.T) {
 	}
 }
 
-func TestAJobWhoseCacheIsDeletedIsToldToRunAgain(t *testing.T) {
+func TestAJobOutlastsItsCache(t *testing.T) {
 	cache, url := t.TempDir(), "file://"+t.TempDir()
 	t.Setenv("XDG_CACHE_HOME", cache)
 	o := &Opener{TakesBuckets: true}
@@ -49,7 +49,7 @@ func TestAJobWhoseCacheIsDeletedIsToldToRunAgain(t *testing.T) {
 		_, _, err := nodes.MakeDirectories(s.Tree, "new")
 		return err
 	})
-	if !errors.Is(err, errCacheGone) {
+	if err != nil {
 		t.Error(err)
 	}
 }
