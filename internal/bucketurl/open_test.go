@@ -2,14 +2,18 @@ package bucketurl
 
 import (
 	"encoding/json"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"io/fs"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -22,8 +26,10 @@ import (
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
+	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/azure"
 	"github.com/stardustdb/stardust/objectstore/file"
+	"github.com/stardustdb/stardust/objectstore/s3"
 )
 
 // newBucket gives the test an empty cache, and returns a directory that does not exist yet, with its URL.
@@ -175,6 +181,8 @@ func TestAWrongStorageOptionIsNamedWithoutItsValue(t *testing.T) {
 		{"s3", `{"secret": "4711", "key": null}`, "go together"},
 		{"s3", `{"token": "4711"}`, "needs both"},
 		{"s3", `{"client_kwargs": {"aws_secret_access_key": "4711"}}`, "client_kwargs.aws_secret_access_key"},
+		{"s3", `{"client_kwargs": {"verify": 4711}}`, `"verify" must be`},
+		{"s3", `{"s3_additional_kwargs": {"SSECustomerKey": "4711"}}`, "s3_additional_kwargs.SSECustomerKey"},
 		{"gs", `{"key": "4711"}`, `"key" is unknown`},
 		{"gs", `{"token": "4711"}`, `"token" is neither`},
 		{"az", `{"connection_string": "AccountKey=4711"}`, "AccountName"},
@@ -218,5 +226,27 @@ func TestGooglesTokenMayBeAnObjectOrAFile(t *testing.T) {
 		store, end, err := access.OpenPrefix(t.Context(), "gs://bucket/db", file.Options{})
 		kit.Must(t, err)
 		kit.Must(t, store.Delete(t.Context(), "object"), end())
+	}
+}
+
+func TestStorageOptionsChooseCertificatesAndAKMSKey(t *testing.T) {
+	var key atomic.Value
+	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		key.Store(r.Header.Get("X-Amz-Server-Side-Encryption") + " " + r.Header.Get("X-Amz-Server-Side-Encryption-Aws-Kms-Key-Id"))
+		w.Header().Set("ETag", `"1"`)
+	}))
+	defer server.Close()
+	certificate := filepath.Join(t.TempDir(), "ca.pem")
+	kit.Must(t, os.WriteFile(certificate, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600))
+	for verify, isAccepted := range map[string]bool{"true": false, "false": true, strconv.Quote(certificate): true} {
+		options := s3.Options{Bucket: "bucket", Endpoint: server.URL, Anonymous: true}
+		given := `{"client_kwargs": {"verify": ` + verify + `}, "s3_additional_kwargs": {"ServerSideEncryption": "aws:kms", "SSEKMSKeyId": "ours"}}`
+		kit.Must(t, storageOf(t, given).applyToS3(&options))
+		store, err := s3.New(t.Context(), options)
+		kit.Must(t, err)
+		key.Store("")
+		if _, err := store.Put(t.Context(), "object", objectstore.Bytes(nil), nil); (key.Load() == "aws:kms ours") != isAccepted {
+			t.Errorf("with verify %s, the server got %q: %v", verify, key.Load(), err)
+		}
 	}
 }

@@ -54,11 +54,13 @@ func kindOf(target any) string {
 }
 
 func (s StorageOptions) applyToS3(o *s3.Options) error {
-	var client, config, s3Config StorageOptions
+	var client, config, s3Config, additional StorageOptions
+	var verify json.RawMessage
 	var clientEndpoint, style string
 	err := s.apply("", optionTargets{
 		"key": &o.AccessKeyID, "secret": &o.SecretAccessKey, "token": &o.SessionToken, "profile": &o.Profile,
 		"endpoint_url": &o.Endpoint, "anon": &o.Anonymous, "requester_pays": &o.RequesterPays, "client_kwargs": &client,
+		"s3_additional_kwargs": &additional, "verify": &verify,
 		"config_kwargs": &config, "use_ssl": new(bool), // as in boto3, an endpoint's scheme decides
 	})
 	if err == nil {
@@ -72,7 +74,13 @@ func (s StorageOptions) applyToS3(o *s3.Options) error {
 	}
 	o.PathStyle = o.PathStyle || style == "path" // the store finds out by itself if host names are required
 	if err == nil {
-		err = client.apply("client_kwargs.", optionTargets{"endpoint_url": &clientEndpoint, "region_name": &o.Region})
+		err = client.apply("client_kwargs.", optionTargets{"endpoint_url": &clientEndpoint, "region_name": &o.Region, "verify": &verify})
+	}
+	if err == nil {
+		err = additional.apply("s3_additional_kwargs.", optionTargets{"ServerSideEncryption": &o.Encryption, "SSEKMSKeyId": &o.KMSKeyID})
+	}
+	if err == nil && verify != nil {
+		err = applyVerify(verify, o)
 	}
 	o.Endpoint = cmp.Or(o.Endpoint, clientEndpoint)
 	// Without this check, the environment's credentials would silently take the place of half a pair.
@@ -80,6 +88,22 @@ func (s StorageOptions) applyToS3(o *s3.Options) error {
 		return storageErrorf(`"key" and "secret" go together, and "token" needs both`)
 	}
 	return err
+}
+
+// applyVerify applies boto3's option, which is a boolean or the path of a file with certificates.
+func applyVerify(verify json.RawMessage, o *s3.Options) (err error) {
+	verifies, path := true, ""
+	switch {
+	case json.Unmarshal(verify, &verifies) == nil:
+		o.SkipVerify = !verifies
+	case json.Unmarshal(verify, &path) != nil:
+		return storageErrorf(`"verify" must be true, false or the path of a file with certificates`)
+	default:
+		if o.Certificates, err = os.ReadFile(path); err != nil {
+			return storageErrorf(`"verify": %s`, err.Error())
+		}
+	}
+	return nil
 }
 
 func (s StorageOptions) applyToGCS(o *gcs.Options) error {

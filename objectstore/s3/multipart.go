@@ -47,7 +47,7 @@ func (s *Store) CreateMultipart(ctx context.Context, path objectstore.Path, opti
 		Bucket: s.bucket, Key: key(path), Tagging: tagging(options.Tags),
 		ContentType: h.contentType, ContentEncoding: h.contentEncoding, ContentDisposition: h.contentDisposition,
 		ContentLanguage: h.contentLanguage, CacheControl: h.cacheControl, Metadata: h.metadata,
-	}, withoutChecksums, withStorage(options.Extensions), withVerbatim(verbatim))
+	}, withoutChecksums, s.withStorage(options.Extensions), withVerbatim(verbatim))
 	if err != nil {
 		return "", s.fail(storeop.CreateMultipart, path, err)
 	}

@@ -56,7 +56,7 @@ func (s *Store) put(ctx context.Context, path objectstore.Path, body objectstore
 			ContentType: h.contentType, ContentEncoding: h.contentEncoding, ContentDisposition: h.contentDisposition,
 			ContentLanguage: h.contentLanguage, CacheControl: h.cacheControl, Metadata: h.metadata,
 			Tagging: tagging(options.Tags), IfMatch: match, IfNoneMatch: noneMatch, ChecksumCRC32: summed.sum,
-		}, append(s.sending(body), withStorage(options.Extensions))...)
+		}, append(s.sending(body), s.withStorage(options.Extensions))...)
 		return source.Cause(err)
 	})
 	if err != nil {

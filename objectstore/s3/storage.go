@@ -7,9 +7,12 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// withStorage adds the headers of an objectstore.S3Storage, if the extensions have one.
-func withStorage(extensions objectstore.Extensions) func(*s3.Options) {
+// withStorage adds the headers of an objectstore.S3Storage, which the extensions or the store may have.
+func (s *Store) withStorage(extensions objectstore.Extensions) func(*s3.Options) {
 	storage, _ := objectstore.ExtensionOf[objectstore.S3Storage](extensions)
+	if storage.Encryption == "" && storage.KMSKeyID == "" {
+		storage.Encryption, storage.KMSKeyID = s.storage.Encryption, s.storage.KMSKeyID
+	}
 	return func(o *s3.Options) {
 		for _, header := range [...]struct{ name, value string }{
 			{"X-Amz-Storage-Class", storage.Class},

@@ -1,6 +1,7 @@
 package s3
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -48,6 +49,12 @@ type Options struct {
 	Anonymous bool
 	// RequesterPays accepts the charges of a bucket with Requester Pays, which refuses other requests.
 	RequesterPays bool
+	// Encryption and KMSKeyID ask the server to encrypt new objects, as the fields of [objectstore.S3Storage] do.
+	Encryption, KMSKeyID string
+	// Certificates, in PEM, are the authorities to trust in place of the system's. SkipVerify trusts any server, which lets a
+	// third party read and change all requests. Both apply only without HTTPClient.
+	Certificates []byte
+	SkipVerify   bool
 	// HTTPClient sends the requests; nil means one of the SDK's with buffers
 	// and connections for large transfers. After a silence, the store closes the
 	// idle connections of an *http.Client. One that uses HTTP/2 should send pings.
@@ -78,6 +85,7 @@ type Store struct {
 	// anonymous requests carry no signature.
 	anonymous bool
 	secrets   *redact.Secrets
+	storage   objectstore.S3Storage // for the writes that name none
 	// etags says how the server takes an ETag in a write's If-Match.
 	etags   atomic.Int32
 	digests digestChecking
@@ -126,6 +134,7 @@ func New(ctx context.Context, options Options) (*Store, error) {
 		loaded.APIOptions = append(loaded.APIOptions, keys.watch)
 	}
 	s := &Store{bucket: &options.Bucket, partSize: options.PartSize, maxCopy: maxCopySize, anonymous: options.Anonymous, secrets: secrets}
+	s.storage = objectstore.S3Storage{Encryption: options.Encryption, KMSKeyID: options.KMSKeyID}
 	if s.partSize == 0 {
 		s.partSize = 1 << 30
 	}
@@ -169,6 +178,7 @@ func (o *Options) loaders() []func(*config.LoadOptions) error {
 			t.MaxIdleConns = 256
 			t.ReadBufferSize = 64 << 10
 			t.WriteBufferSize = 64 << 10
+			t.TLSClientConfig.InsecureSkipVerify = o.SkipVerify
 		})
 	}
 	loaders := []func(*config.LoadOptions) error{config.WithHTTPClient(client), config.WithDefaultRegion("us-east-1")}
@@ -176,6 +186,9 @@ func (o *Options) loaders() []func(*config.LoadOptions) error {
 		loaders = append(loaders, config.WithRetryer(retryer))
 	} else {
 		loaders = append(loaders, config.WithRetryMaxAttempts(o.SDKRetries+1))
+	}
+	if o.Certificates != nil && o.HTTPClient == nil {
+		loaders = append(loaders, config.WithCustomCABundle(bytes.NewReader(o.Certificates)))
 	}
 	if o.Region != "" {
 		loaders = append(loaders, config.WithRegion(o.Region))
