@@ -43,7 +43,7 @@ demo:
 # What must hold before a change lands, and before a release. PARTS selects some parts, such as
 # "make release-check PARTS=slow". Each part is a target too.
 ci: PARTS := serial race lint size
-ci: export STARDUST_WITHOUT := wine,qemu,mingw,sshfs,ceph,newest-python,$(STARDUST_WITHOUT)
+ci: export STARDUST_WITHOUT := wine,qemu,mingw,sshfs,ceph,newest-python,python-models,$(STARDUST_WITHOUT)
 release-check: PARTS := explore race-all test-platforms packages planted small encrypted roles test-site slow
 release-check: platform-deps pythons
 

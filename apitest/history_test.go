@@ -508,7 +508,7 @@ func runsOf(t *testing.T, db *stardust.DB) (runs []*stardust.Run) {
 func TestAnImportIsOneRun(t *testing.T) {
 	db, _ := clocked(t)
 	for range 2 { // the second changes nothing, and so is none
-		if _, err := db.Tree().Import(t.Context(), numbered(1500, "abc"), "/", &stardust.ImportOptions{Source: "/from"}); err != nil {
+		if _, err := db.Tree().Import(t.Context(), numbered(17_000, "abc"), "/", &stardust.ImportOptions{Source: "/from"}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -516,7 +516,7 @@ func TestAnImportIsOneRun(t *testing.T) {
 	if len(runs) != 2 || runs[0].Finished || runs[0].ID != runs[1].ID {
 		t.Fatalf("%d commits, the first of %+v", len(runs), runs[0])
 	}
-	if r := runs[1]; !r.Finished || r.Commits != 2 || r.Nodes != 1500 || r.Bytes != 3 || r.Sources[0] != "/from" || r.Destinations[0] != "/" {
+	if r := runs[1]; !r.Finished || r.Commits != 2 || r.Nodes != 17_000 || r.Bytes != 3 || r.Sources[0] != "/from" || r.Destinations[0] != "/" {
 		t.Errorf("its last commit says %+v", r)
 	}
 }

@@ -25,6 +25,7 @@ import (
 	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/nodes"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 )
@@ -185,7 +186,7 @@ func TestWhatCameBeforeACancellationStays(t *testing.T) {
 	defer cancel()
 	from := fstest.MapFS{"a": {Data: []byte("first")}, "b": {Data: noise.Bytes(4, 20<<20)}}
 	report, err := db.Tree().Import(ctx, from, "/", &stardust.ImportOptions{
-		Workers:  1,
+		Workers: 1, CommitInterval: time.Nanosecond,
 		Progress: func(p stardust.Progress) { cancelAfter(cancel, p.Bytes > 5<<20) },
 	})
 	if statusOf(err) != stardust.StatusCanceled || report.Created != 1 {
@@ -574,8 +575,9 @@ func TestALargeImportIsUnfinishedBeforeItsFirstFileArrives(t *testing.T) {
 	g := newGuarded(t)
 	g.importAs("this", "/k")
 	g.check(os.WriteFile(filepath.Join(g.local, "large"), noise.Bytes(1, 2<<20), 0o600))
-	g.importAs("this", "/k")
-	g.importAs("this", "/k") // which reads it again, and commits nothing
+	for range 2 { // the second reads it again, and commits nothing
+		g.check(kit.ErrorOf(g.db.Tree().Import(t.Context(), os.DirFS(g.local), "/k", &stardust.ImportOptions{Host: "this", CommitInterval: time.Hour})))
+	}
 	now, err := g.db.Snapshot()
 	g.check(err)
 	killed, err := g.db.KeptBefore(now.Revision())

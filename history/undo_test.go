@@ -28,7 +28,7 @@ func contents(t *testing.T, db *stardust.DB) string {
 			lines = append(lines, path+"/")
 			return nil
 		}
-		text, err := fs.ReadFile(files, path)
+		text, err := db.Tree().ReadFile(path)
 		lines = append(lines, path+"="+string(text))
 		return err
 	})

@@ -144,7 +144,7 @@ func (f interruptedFS) Open(name string) (fs.File, error) {
 func TestAnInterruptedImportKeepsItsWorkUnlessTheHolderIsStopped(t *testing.T) {
 	for name, run := range map[string]func(context.Context, context.CancelFunc, stardust.Tree) error{
 		"files": func(ctx context.Context, cancel context.CancelFunc, tree stardust.Tree) error {
-			return errorOf(tree.Import(ctx, interruptedFS{fstest.MapFS{"a/b/last": {}}, cancel}, "/", nil))
+			return errorOf(tree.Import(ctx, interruptedFS{fstest.MapFS{"a/b/last": {}}, cancel}, "/", &stardust.ImportOptions{CommitInterval: time.Nanosecond}))
 		},
 		"an archive": func(ctx context.Context, cancel context.CancelFunc, tree stardust.Tree) error {
 			var archive bytes.Buffer

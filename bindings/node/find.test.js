@@ -2,6 +2,9 @@
 "use strict";
 
 const assert = require("node:assert/strict");
+const fs = require("node:fs");
+const { tmpdir } = require("node:os");
+const { join } = require("node:path");
 const { pipeline } = require("node:stream/promises");
 const { test } = require("node:test");
 const { Database, liveHandles } = require("./stardust");
@@ -264,4 +267,28 @@ withDatabase("writePublished names stored content, and its undo leaves no file",
   }
   await db.undo(commit);
   assert.deepEqual(await db.readdir("/"), []);
+});
+
+withDatabase("a folder goes in whole, with its links, and is promoted exactly", async (db) => {
+  const model = fs.mkdtempSync(join(tmpdir(), "model-"));
+  try {
+    fs.writeFileSync(join(model, "shard"), "new");
+    fs.symlinkSync("shard", join(model, "link"));
+    await db.importAsync(model, "/run/1", { message: "first", attributes: { loss: 0.5 } });
+  } finally {
+    fs.rmSync(model, { recursive: true });
+  }
+  assert.deepEqual(await all(db.log(), (entry) => entry.message), ["first"]);
+  assert.ok((await db.stat("/run/1/link")).isSymbolicLink());
+  assert.equal(await db.readlink("/run/1/link"), "shard");
+  await assert.rejects(db.readFile("/run/1/link"), { reason: "is_link" });
+  await db.writeFile("/prod/old", "old");
+  await db.copy("/run/1", "/prod", { exact: true });
+  assert.deepEqual([await db.readdir("/prod"), (await db.attributes("/prod")).loss], [["link", "shard"], 0.5]);
+  assert.deepEqual(await all(db.find("/", null, { deleted: true })), ["/prod/old"]);
+  using snapshot = await db.snapshot();
+  let files = 0;
+  snapshot.prefetch("/prod", { progress: (now) => (files = now.files) });
+  assert.equal(Number(files), 2);
+  await assert.rejects(snapshot.prefetchAsync(["/none"]), { status: "not_found" });
 });

@@ -54,7 +54,8 @@ export interface Entry {
   parent: number;
   revision: number;
   name: string;
-  kind: "file" | "directory";
+  /** Only stat gives "symlink". In a listing, a link is a file. */
+  kind: "file" | "directory" | "symlink";
   /** In bytes. */
   size: number;
   /** Only a file has one. */
@@ -118,6 +119,8 @@ export type Facet = { value: string | number | boolean; count: number };
 
 /** All conditions must hold. */
 export interface FindOptions extends Abortable {
+  /** Makes find search the paths that were removed or moved away, by their last version. It takes no orderBy or after. */
+  deleted?: boolean;
   /** Conditions as a person types them, such as "year>=2020". */
   where?: string | string[];
   /** A pattern such as "*.pdf". */
@@ -146,6 +149,10 @@ export interface FindOptions extends Abortable {
 
 /** An entry that find has found. */
 export interface Match extends Entry {
+  /** Only of a deleted path: a revision that has it, the one that took it away, and whether that was a removal. */
+  since?: number;
+  until?: number;
+  removed?: boolean;
   path: string;
   /** The mtime that stat gives, if it is known. */
   modified?: Date;
@@ -428,6 +435,8 @@ export interface Reader {
   /** Reads the content that the file has when the stream opens it. */
   createReadStream(path: string, options?: BufferEncoding | ReadStreamOptions): ReadStream;
   stat(path: string): Promise<Stats>;
+  /** Returns the target of a symbolic link. Reading a link as a file rejects with the reason "is_link". */
+  readlink(path: string): Promise<string>;
   exists(path: string): Promise<boolean>;
   readdir(path: string, options: ReaddirOptions & { withFileTypes: true }): Promise<Dirent[]>;
   readdir(path: string, options: "buffer" | (ReaddirOptions & { encoding: "buffer" })): Promise<Buffer[]>;
@@ -464,6 +473,12 @@ export interface Snapshot extends View {}
 export class Snapshot {
   private constructor();
   revision(): number;
+  /**
+   * Downloads files, and all beneath directories, with few requests. Any process of this machine then reads them from its cache.
+   * The option cacheSize must have room for them. It blocks the event loop, as export does.
+   */
+  prefetch(paths?: string | string[], watch?: Watch): void;
+  prefetchAsync(paths?: string | string[], options?: Abortable): Promise<void>;
 }
 
 /**
@@ -558,12 +573,12 @@ export class Database {
   /**
    * Copies a file or directory with its attributes, and makes missing directories. No content is read or stored.
    * Files that are at the copy's paths are overwritten, and others stay. As in a write, they keep those of a program's attributes
-   * that the original lacks.
+   * that the original lacks. exact removes what the original lacks, so that the target equals it.
    *
    * If a file and a directory are in each other's way, it commits the rest and then rejects with the reason "other_kind".
    * A transaction's copy makes all of its changes or none.
    */
-  copy(from: string, to: string, options?: CopyOptions): Promise<void>;
+  copy(from: string, to: string, options?: CopyOptions & { exact?: boolean }): Promise<void>;
   /**
    * Gives a path the content and attributes that it had, as a new commit. Files and attributes that were added since stay, unless exact is true.
    * Without exact, a file and a directory may be in each other's way. It then commits the rest, and rejects with the reason "other_kind".
@@ -647,7 +662,7 @@ export class Database {
   checkAsync(options?: Abortable): Promise<Report>;
   /** Copies a directory of the operating system into one of the database, the root by default. A missing path is made. */
   import(from: LocalPath, into?: Place, options?: Request, watch?: Watch): Report;
-  importAsync(from: LocalPath, into?: Place, options?: Abortable & TransferOptions & { host?: string; series?: string; followLinks?: boolean }): Promise<Report>;
+  importAsync(from: LocalPath, into?: Place, options?: Abortable & TransferOptions & { host?: string; series?: string; followLinks?: boolean; message?: string; attributes?: Attributes }): Promise<Report>;
 }
 
 /** Returns the version of the C library's interface. */

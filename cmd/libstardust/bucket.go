@@ -188,6 +188,20 @@ func stardust_snapshot_prefetch(handle C.stardust_snapshot, paths C.stardust_doc
 	return 0
 }
 
+//export stardust_snapshot_prefetch_all
+func stardust_snapshot_prefetch_all(handle C.stardust_snapshot, paths C.stardust_document, watch *C.stardust_const_watch) C.stardust_result {
+	s, badSnapshot := lookUpHandle[*snapshot](table, uint64(handle))
+	names, badPaths := pathsOf(paths)
+	if err := cmp.Or(badSnapshot, badPaths); err != nil {
+		return fail(err)
+	}
+	return runWithCallbacks(s.database, callbacksOf(watch), func(ctx context.Context, w *callbackRunner) (*stardust.Document, error) {
+		return nil, core.Tree(s.view.Tree().WithContext(ctx)).PrefetchAll(names, func(p core.PrefetchProgress) {
+			w.progress(C.stardust_progress{files: C.int64_t(p.Files), bytes: C.int64_t(p.Bytes), total_bytes: C.int64_t(p.TotalBytes)})
+		})
+	})
+}
+
 // pathsOf returns the paths in a document that is an array of them.
 func pathsOf(handle C.stardust_document) (paths []string, _ error) {
 	given, err := borrowDocument(handle, false)

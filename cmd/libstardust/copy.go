@@ -78,13 +78,13 @@ func copyCounts(report *history.CopyReport) map[string]any {
 }
 
 func copyOptions(flags C.stardust_flags) *history.CopyOptions {
-	return &history.CopyOptions{Merge: flags&C.STARDUST_EXCLUSIVE == 0, Parents: true}
+	return &history.CopyOptions{Merge: flags&C.STARDUST_EXCLUSIVE == 0, Parents: true, Exact: flags&C.STARDUST_EXACT != 0}
 }
 
 //export stardust_db_copy
 func stardust_db_copy(handle C.stardust_db, from, to *C.stardust_const_char, source C.stardust_snapshot, flags C.stardust_flags, cancel C.stardust_cancel) C.stardust_result {
 	c, badSource := newHistoryCall(handle, from, source, cancel)
-	target, badTarget := pathInDatabase(handle, to, flags, C.STARDUST_EXCLUSIVE)
+	target, badTarget := pathInDatabase(handle, to, flags, C.STARDUST_EXCLUSIVE|C.STARDUST_EXACT)
 	if err := cmp.Or(badSource, badTarget); err != nil {
 		return fail(err)
 	}

@@ -21,6 +21,7 @@ import (
 // nodeReader has the reads that a database, a snapshot and a batch have in common.
 type nodeReader interface {
 	Stat(path string) (stardust.FileInfo, error)
+	OpenFile(path string) (*stardust.File, error)
 }
 
 // beginSearch begins a search in a view, which is a batch or a tree. The caller closes the search.
@@ -74,6 +75,9 @@ func stardust_stat(handle C.stardust_view, path *C.stardust_const_char, flags C.
 		dated, err := p.withModTime(&info)
 		if err == nil {
 			setNode(into, &info.Record, dated.Modified)
+		}
+		if info.IsSymlink() {
+			into.kind = C.STARDUST_KIND_SYMLINK
 		}
 		return err
 	})

@@ -156,7 +156,10 @@ func (l *library) testDataTools(t *testing.T) {
 	env := append(elsewhere(t), "PYTHONPATH="+filepath.Join(dir, "site"), "PYTHONDONTWRITEBYTECODE=1")
 	wheel := only(t, pack(t, "python", l.installed("lib/libstardust.so.2")), "*.whl")
 	runIn(t, dir, env, python, "-m", "pip", "install", "--target", "site", wheel)
-	for _, name := range []string{"conftest.py", "test_fsspec.py", "test_fsspec_tools.py", "test_fsspec_transactions.py", "test_gunicorn.py", "test_options.py"} {
+	for _, name := range []string{
+		"conftest.py", "test_fsspec.py", "test_fsspec_revisions.py", "test_fsspec_tools.py", "test_fsspec_transactions.py", "test_gunicorn.py",
+		"test_models.py", "test_options.py",
+	} {
 		run(t, "cp", filepath.Join("..", "..", "bindings", "python", name), dir) // away from the source of the package
 	}
 	t.Log(runIn(t, dir, env, python, "-m", "pytest", "-q", "-p", "no:cacheprovider", "--basetemp", filepath.Join(need.FastDir(t), "temp")))

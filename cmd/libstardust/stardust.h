@@ -72,7 +72,7 @@ extern "C" {
  * The version of this interface. It grows when functions are added; a library
  * with another major part (the version divided by 1000) is not compatible.
  */
-#define STARDUST_ABI_VERSION 2000
+#define STARDUST_ABI_VERSION 2001
 
 /* Why a call failed: the statuses of docs/reference/objects.md. */
 typedef int32_t stardust_status;
@@ -117,7 +117,7 @@ enum {
 	STARDUST_BACKGROUND = 64, /* writes return a job */
 	STARDUST_AT_ONCE = 128,  /* wait for no disk and no other process */
 	STARDUST_NAMES = 256,    /* list nothing but names */
-	STARDUST_EXACT = 512,    /* also remove what was added since */
+	STARDUST_EXACT = 512,    /* also remove what the original lacks */
 	STARDUST_IF_FREE = 1024, /* write on this thread unless that would wait for others */
 	STARDUST_FORCE = 4096    /* also discard unmerged changes */
 };
@@ -134,7 +134,7 @@ typedef uint64_t stardust_cancel;   /* stops calls; stardust_cancel_release */
 typedef uint64_t stardust_result;   /* what a call came to; stardust_result_release */
 typedef uint64_t stardust_view;     /* a database, a snapshot or a batch, for calls that read any of them */
 
-enum { STARDUST_KIND_NONE = 0, STARDUST_KIND_FILE = 1, STARDUST_KIND_DIRECTORY = 2 };
+enum { STARDUST_KIND_NONE = 0, STARDUST_KIND_FILE = 1, STARDUST_KIND_DIRECTORY = 2, STARDUST_KIND_SYMLINK = 3 /* only from stardust_stat */ };
 
 /* A node without its name: 160 bytes, without padding. Texts are filled up with NUL bytes. */
 typedef struct stardust_node {
@@ -669,6 +669,8 @@ stardust_status stardust_retry_release(stardust_retry retry);
  *   after          the cursor of the match to continue after
  *   omitAttributes true leaves them out of the matches
  *   select         the only attributes that the matches have, such as [title labels]
+ *   deleted        true makes stardust_find search the paths that only earlier revisions have. A match is then the
+ *                  last version, with since, until and removed as in a history, and without a cursor
  *
  * The search keeps its revision until it is released. That of a batch sees the edits so
  * far. The batch's commit then conflicts with any change at or beneath the path.
@@ -742,6 +744,10 @@ stardust_result stardust_db_read_and_keep(stardust_db db, const char *path, void
  * covered: read those, and then call it with the rest. The reads report missing files and failed downloads. */
 stardust_result stardust_snapshot_prefetch(stardust_snapshot snapshot, stardust_document paths, int64_t *count);
 
+/* Downloads all files at and beneath some paths into the machine's cache, which must be large enough
+ * (cacheSize). Its progress has files, bytes and total_bytes. watch may be NULL. */
+stardust_result stardust_snapshot_prefetch_all(stardust_snapshot snapshot, stardust_document paths, const stardust_watch *watch);
+
 /* Gives the revision that a snapshot shows. */
 stardust_result stardust_snapshot_revision(stardust_snapshot snapshot, int64_t *revision);
 
@@ -795,7 +801,8 @@ stardust_result stardust_db_diff(stardust_db db, const char *path, stardust_snap
  * Copies a file or directory to a path, with the directories that are missing, and returns
  * the copy's node. The original is in source, or with 0 in the present tree. Files that
  * are at the copy's paths are overwritten, and others stay. As in a write, they keep
- * those of a program's attributes that the original lacks. Flags: STARDUST_EXCLUSIVE.
+ * those of a program's attributes that the original lacks. Flags: STARDUST_EXCLUSIVE,
+ * and outside a batch STARDUST_EXACT, which removes the nodes and attributes that the original lacks.
  *
  * STARDUST_CONFLICT other_kind: a file and a directory are in each other's way. The rest
  * is then copied, and the result's document has the counts created, changed and unchanged,
@@ -1000,9 +1007,10 @@ stardust_result stardust_db_compact(stardust_db db, stardust_cancel cancel);
 /*
  * Copies a directory of the operating system, with everything in it, into the
  * tree's directory into (0 is the root). options is 0 or a document with workers,
- * host, series, exclude (an array of gitignore patterns), and the booleans delete,
+ * host, series, message, attributes (for that directory), exclude (an array of gitignore patterns), and the booleans delete,
  * deleteExcluded, allowEmpty, strict and followLinks. A deletion that looks like a mistake is
  * refused as a conflict; see Guards in docs/reference/backups.md.
+ * Up to 16,384 changes are one commit.
  * The report, also with a failure, has directories, files, bytes, created,
  * updated, unchanged, skipped, failed and problems (the first 1000, each with
  * path, error and skipped; bytes of a path that are no UTF-8 are escaped). If an
@@ -1019,7 +1027,7 @@ stardust_result stardust_db_import_path(stardust_db db, const char *from, const 
 /*
  * Copies a file or directory of the tree (0 is the root), with everything in it,
  * to a directory of the operating system. options is 0 or a document with
- * the options of an import except host and series, and replace (true overwrites files with
+ * the options of an import except host, series, message, attributes and followLinks, and replace (true overwrites files with
  * other content). The report is
  * as stardust_db_import's. watch may be NULL.
  */
@@ -1199,6 +1207,10 @@ stardust_result stardust_jobs_ended(uint64_t number);
 
 /* As stardust_db_stat. With STARDUST_IF_EXISTS, a missing node is no failure, but all zeros. */
 stardust_result stardust_stat(stardust_view view, const char *path, stardust_flags flags, stardust_node *node);
+
+/* Returns the target of a symbolic link, as a string. STARDUST_INVALID_ARGUMENT: it is none. The calls that
+ * open or read a file by its path refuse a link, with the code is_link. */
+stardust_result stardust_readlink(stardust_view view, const char *path);
 
 /* What a listing has. */
 typedef struct stardust_listing {

@@ -54,7 +54,11 @@ func run(t *testing.T, env []string, program string, arguments ...string) string
 
 func (l *lab) pytest(t *testing.T, env []string, file string) {
 	t.Helper()
-	python := need.Program(t, need.PythonData)
+	l.pytestWith(t, need.Program(t, need.PythonData), env, file)
+}
+
+func (l *lab) pytestWith(t *testing.T, python string, env []string, file string) {
+	t.Helper()
 	t.Log(run(t, env, python, "-m", "pytest", "-q", "-p", "no:cacheprovider", "-o", "faulthandler_timeout=120",
 		"--basetemp", filepath.Join(need.FastDir(t), "temp"), filepath.Join("testdata", file)))
 }
@@ -98,4 +102,11 @@ func TestALargeFileTakesLittleMemory(t *testing.T) {
 	for _, action := range []string{"write", "read"} {
 		t.Log(run(t, l.machine(t, l.endpoint), need.Program(t, need.PythonData), filepath.Join("testdata", "large.py"), action, "1024"))
 	}
+}
+
+func TestATrainingJobWithRealLibraries(t *testing.T) {
+	need.NoRace(t)
+	need.BeforeRelease(t)
+	python, l := need.Program(t, need.PythonModels), newLab(t)
+	l.pytestWith(t, python, append(l.machine(t, startLine(t, l.endpoint)), "HF_HUB_OFFLINE=1"), "test_training.py")
 }

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/peertest"
 )
@@ -36,7 +37,6 @@ func TestTheTutorialsWorkAsTheyAreWritten(t *testing.T) {
 		"docs/tutorials/branch.md":  {need.Curl},
 		"docs/tutorials/backup.md":  {need.Curl},
 		"docs/tutorials/slatedb.md": {need.Curl, need.Python, need.SlateDBPython},
-		"docs/tutorials/lake.md":    {need.Curl, need.CC, need.MinIO, need.PythonData},
 		"docs/tutorials/service.md": {need.Curl, need.CC, need.MinIO, need.PythonData, need.Django},
 	} {
 		t.Run(filepath.Base(page), func(t *testing.T) {
@@ -46,7 +46,7 @@ func TestTheTutorialsWorkAsTheyAreWritten(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			follow(t, steps(forThisMachine(t, withLakePackages(t, string(text), source), source)), newHome(t, program))
+			follow(t, steps(forThisMachine(t, string(text), source)), newHome(t, program))
 		})
 	}
 }
@@ -90,15 +90,28 @@ func forThisMachine(t *testing.T, page, source string) string {
 	).Replace(page)
 }
 
-// withLakePackages gives the page that installs pandas its packages as the guides get them, and MinIO. It changes no other page.
-func withLakePackages(t *testing.T, page, source string) string {
-	t.Helper()
-	const install = "python3 -m venv venv && . venv/bin/activate && pip install -q pandas pyarrow fsspec /path/to/stardust/bindings/python\n"
-	if !strings.Contains(page, install) {
-		return page
+// The page downloads a real model. It gets its packages as the guides do.
+func TestTheTutorialWithAModelWorksAsItIsWritten(t *testing.T) {
+	need.NoRace(t)
+	need.BeforeRelease(t)
+	need.Ask(t, need.Curl, need.CC, need.MinIO, need.PythonModels)
+	source, errSource := filepath.Abs("../..")
+	page, errPage := os.ReadFile(filepath.Join(source, "docs/tutorials/lake.md"))
+	kit.Must(t, errSource, errPage)
+	install := strings.ReplaceAll(fmt.Sprintf(strings.Replace(withPython, "_python-data", "_python-models", 1), source, peertest.Library(t)), "\n", " && ")
+	install += fmt.Sprintf("ln -s '%s/bin/minio' ~/go/bin && export MINIO_CI_CD=on", source)
+	for _, variable := range os.Environ() { // those that lead to the hub
+		if regexp.MustCompile(`(?i)^(HF_HUB_|HF_ENDPOINT|SSL_CERT_|REQUESTS_CA_|https_proxy|no_proxy)[^']*$`).MatchString(variable) {
+			install += " '" + variable + "'"
+		}
 	}
-	packages := strings.ReplaceAll(fmt.Sprintf(withPython, source, peertest.Library(t)), "\n", " && ")
-	return strings.Replace(page, install, fmt.Sprintf("%sln -s '%s/bin/minio' ~/go/bin && export MINIO_CI_CD=on\n", packages, source), 1)
+	all := steps(forThisMachine(t, string(page), source))
+	for i, s := range all {
+		if strings.Contains(s.command, "pip install") {
+			all[i].command = install + "\n"
+		}
+	}
+	follow(t, all, newHome(t, peertest.Program(t)))
 }
 
 // installForService builds and installs the wheel as the page does, and takes the rest from bin/. Another

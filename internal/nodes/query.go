@@ -16,8 +16,11 @@ import (
 type Query struct{ query *query.Query }
 
 // ParseQuery checks the options of [stardust.Tree.Find] without a database. It returns StatusInvalidArgument for a bad one.
-func ParseQuery(options *stardust.FindOptions) (*Query, error) {
-	q, err := core.NewQuery(nil, query.Options(*options), time.Now()) //nolint:forbidigo // there is no database with a clock
+func ParseQuery(options *stardust.FindOptions) (*Query, error) { return ParseFilter(nil, options) }
+
+// ParseFilter is like ParseQuery, with a filter.
+func ParseFilter(filter stardust.Filter, options *stardust.FindOptions) (*Query, error) {
+	q, err := core.NewQuery(filter, query.Options(*options), time.Now()) //nolint:forbidigo // there is no database with a clock
 	return &Query{q}, core.WithOp(core.OpFind, err)
 }
 

@@ -364,9 +364,10 @@ class Database extends View {
 
   /** @type {api.Database["copy"]} */
   async copy(from, to, options) {
-    checkOptions(options, "at", "exclusive");
+    checkOptions(options, "at", "exclusive", "exact");
+    const flags = renameFlags(options) | (options?.exact ? Flag.EXACT : 0);
     this.#guard.beforeWrite();
-    await this.#historyCall(from, options?.at, options, (writer, source) => writer.call(c.db_copy, writer.handle, from, text(to, "path"), source, renameFlags(options), 0));
+    await this.#historyCall(from, options?.at, options, (writer, source) => writer.call(c.db_copy, writer.handle, from, text(to, "path"), source, flags, 0));
   }
 
   /** @type {api.Database["restore"]} */

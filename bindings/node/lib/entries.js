@@ -5,6 +5,7 @@
 
 /** Bytes of a stardust_node, whose members are at the offsets in statsOf. */
 const NODE_SIZE = 160;
+const KINDS = ["", "file", "directory", "symlink"];
 
 class Entry {
   kind = "";
@@ -16,9 +17,13 @@ class Entry {
   isDirectory() {
     return this.kind === "directory";
   }
+
+  isSymbolicLink() {
+    return this.kind === "symlink";
+  }
 }
 
-for (const other of ["isBlockDevice", "isCharacterDevice", "isFIFO", "isSocket", "isSymbolicLink"]) {
+for (const other of ["isBlockDevice", "isCharacterDevice", "isFIFO", "isSocket"]) {
   Object.defineProperty(Entry.prototype, other, { value: () => false, writable: true, configurable: true });
 }
 
@@ -52,13 +57,13 @@ function statsOf(node, path) {
   const last = path.slice(path.lastIndexOf("/") + 1);
   /** @type {any} */
   const stats = new Entry();
-  stats.kind = node[44] === 1 ? "file" : "directory";
+  stats.kind = KINDS[node[44]];
   stats.entity = int64(0);
   stats.parent = int64(8);
   stats.revision = int64(16);
   stats.name = last && last !== "." ? last : (path.split("/").findLast((name) => name && name !== ".") ?? "");
   stats.size = int64(24);
-  if (stats.kind === "file") stats.digest = { "#sha256": node.toString("latin1", 48, 112) };
+  if (stats.kind !== "directory") stats.digest = { "#sha256": node.toString("latin1", 48, 112) };
   if (node[120] !== 0) {
     const milliseconds = node.readInt32LE(40) / 1e6;
     stats.mtime = new Date(int64(32) * 1000 + Math.floor(milliseconds));

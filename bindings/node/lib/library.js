@@ -29,8 +29,8 @@ const ProblemFn = type("stardust_problem_fn", "int stardust_problem_fn(void *con
 type("stardust_watch", { progress: koffi.pointer(ProgressFn), problem: koffi.pointer(ProblemFn), context: "void *", cancel: "uint64_t" });
 
 const version = library.func("uint32_t stardust_abi_version()")();
-if (version < 2000 || version >= 3000) {
-  throw new Error(`libstardust has the interface ${version}; this package needs 2000 to 2999`);
+if (version < 2001 || version >= 3000) {
+  throw new Error(`libstardust has the interface ${version}; this package needs 2001 to 2999`);
 }
 
 /**
@@ -143,6 +143,8 @@ for (const declaration of [
   "uint64_t stardust_db_path_attributes(uint64_t db, const char *path)",
   "uint64_t stardust_snapshot_path_attributes(uint64_t snapshot, const char *path)",
   "uint64_t stardust_db_patch_path(uint64_t db, const char *path, uint64_t patch, int64_t expected_revision)",
+  "uint64_t stardust_readlink(uint64_t view, const char *path)",
+  "uint64_t stardust_snapshot_prefetch_all(uint64_t snapshot, uint64_t paths, const stardust_watch *watch)",
   "uint64_t stardust_stat(uint64_t view, const char *path, uint32_t flags, void *node)",
   "uint64_t stardust_db_bind(uint64_t db, uint64_t cancel, uint32_t flags, _Out_ uint64_t *bound)",
   "uint64_t stardust_db_plugin_call(uint64_t db, const char *plugin, const char *operation, uint64_t request)",

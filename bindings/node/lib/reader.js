@@ -227,6 +227,12 @@ class Reader extends Owner {
     return statsOf(node, path);
   }
 
+  /** @type {api.Reader["readlink"]} */
+  async readlink(path, options = undefined) {
+    checkReadOptions(options);
+    return this.readAtPath(path, (handle) => doneAsync(c.readlink, handle, path));
+  }
+
   /** @type {api.Reader["exists"]} */
   async exists(path, options = undefined) {
     checkReadOptions(options);

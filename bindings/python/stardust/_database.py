@@ -478,20 +478,20 @@ class Database(Writable):
         with tree_path(path) as name:
             return cast("list[Version]", self._ask(c.db_history, self._live(), name))
 
-    def copy(self, source: Path, target: Path, *, at: Revision | Snapshot | None = None, exclusive: bool = False) -> Node:
+    def copy(self, source: Path, target: Path, *, at: Revision | Snapshot | None = None, exclusive: bool = False, exact: bool = False) -> Node:
         """Copies a file or directory with its attributes, and makes missing directories. No content is read or stored.
 
         at is the revision or snapshot that has the original. Files that are at the copy's paths are overwritten,
         and others stay. As in a write, they keep those of a program's attributes that the original lacks.
-        exclusive requires that the target is free.
+        exclusive requires that the target is free. exact removes what the original lacks, so that the target equals it.
 
         If a file and a directory are in each other's way, it commits the rest and then raises an Error with the code
         other_kind. A transaction's copy makes all of its changes or none.
         """
         with tree_path(source) as name:
-            handle = self._wait_for_transactions(self._writable())
+            handle, flags = self._wait_for_transactions(self._writable()), copy_flags(exclusive, exact)
             with self._snapshot_handle(at) as originals:
-                return cast(Node, self._call_untimed(handle, c.db_copy, name, text(os.fspath(target), "target"), originals, EXCLUSIVE if exclusive else 0))
+                return cast(Node, self._call_untimed(handle, c.db_copy, name, text(os.fspath(target), "target"), originals, flags))
 
     def restore(self, path: Path, at: Revision | Snapshot, *, exact: bool = False) -> Restored:
         """Gives a file or directory the content and attributes that it had at a revision, as a new commit.
@@ -696,7 +696,7 @@ class Database(Writable):
         - "path", "format", "identity", "compression" and "fileSize" describe its file. "fastCommits" is there if that is on.
         - "lastRevision" is the newest commit. "files" and "directories" count the nodes.
         - "payloads" and "payloadBytes" count the different contents, and "chunks" and "chunkBytes" their different pieces.
-        - "storedBytes" is the size of those pieces after compression.
+        - "storedBytes" is the size of those pieces after compression, for a URL in its bucket.
         - "attributeIndex" and "elementIndex" say whether the file has those indexes for queries.
         """
         return cast(Report, self._ask(c.db_info, self._live()))
@@ -768,6 +768,8 @@ class Database(Writable):
     ) -> Report:
         """Copies a directory of the operating system into the database. After an interruption, call it again.
 
+        Up to 16,384 changes are one commit, however large the files are.
+
         Args:
             path: The local directory.
             into: A directory's path, which is made if it is missing, or its entity. The default is the root.
@@ -776,7 +778,7 @@ class Database(Writable):
                 "strict" also refuses a directory that another host imports into, which is otherwise listed in the report's "warnings".
                 "workers" is the number of files at a time, and "host" names this machine. "series" names the job, so that
                 its backups can expire although its path or host changes. "followLinks" stores the targets of symbolic links,
-                as a model in the cache of Hugging Face needs.
+                as a model in the cache of Hugging Face needs. "message" describes the commit, and "attributes" are set on the directory.
             progress: Is called with a `Progress` now and then. It stops the call by returning False, or by raising.
             problem: Is called with a path, whether that was only skipped, and the Error. It can stop the call too.
             cancel: Stops the call from another thread.
@@ -812,6 +814,10 @@ class LogPages:
         self.size = min(self._left, 4 * self.size, 2048) if len(page) == self.size else 0
         self.before = page[-1]["revision"] if page else 0
         return page
+
+
+def copy_flags(exclusive: bool, exact: bool) -> int:
+    return (EXCLUSIVE if exclusive else 0) | (EXACT if exact else 0)
 
 
 def revision_text(revision: Revision) -> bytes:

@@ -38,12 +38,12 @@ class QueryOptions(TypedDict, total=False):
 _NAMES_IN_C = {"order_by": "orderBy", "path_pattern": "pathPattern", "min_size": "minSize", "max_size": "maxSize", "omit_attributes": "omitAttributes"}
 
 
-def find_arguments(filter: Filter, **options: Any) -> tuple[bytes | None, bytes | None]:
+def find_arguments(filter: Filter, deleted: bool | None = None, **options: Any) -> tuple[bytes | None, bytes | None]:
     """Returns the filter and the options of stardust_find, from the keywords in QueryOptions."""
     unknown = options.keys() - QueryOptions.__annotations__
     if unknown:
         raise TypeError(f"unexpected keyword argument {min(unknown)!r}; conditions on attributes belong in the filter")
-    given = {_NAMES_IN_C.get(name, name): value for name, value in options.items() if value is not None}
+    given = {_NAMES_IN_C.get(name, name): value for name, value in {**options, "deleted": deleted}.items() if value is not None}
     if integer(given.get("limit", 1), "limit") < 1:
         raise invalid(f"limit: {given['limit']}; it must be at least 1")
     for name in "where", "select":

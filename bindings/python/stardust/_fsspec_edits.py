@@ -73,7 +73,7 @@ class Edits:
             kind = kind or (self.peek_kind(path) if self._is_single else self.batch._kind(path))
         if not kind:
             raise FileNotFoundError(path)
-        return str(kind)
+        return "directory" if kind == "directory" else "file"  # a link is removed and moved like a file
 
     def open(self, path: str, mode: str, attributes: NewAttributes = None) -> Written:
         """Opens a binary file that joins the transaction when it is closed. An update expects a revision instead of

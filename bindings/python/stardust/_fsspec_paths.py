@@ -7,9 +7,12 @@ import posixpath
 import re
 from collections.abc import Callable
 from typing import Any
+from urllib.parse import unquote
 
 from fsspec import AbstractFileSystem  # type: ignore[import-not-found]
 from fsspec.utils import other_paths  # type: ignore[import-not-found]
+
+from ._errors import read_only
 
 Found = dict[str, dict[str, Any] | None]  # paths, with their details if a listing has given them
 
@@ -21,16 +24,57 @@ class _Protocol(AbstractFileSystem):  # type: ignore[misc]
 
 
 def normalize(path: Any) -> Any:
-    """Returns a path, or each of a list, from the root and without the protocol."""
+    """Returns a path, or each of a list, from the root and without the protocol.
+
+    A first name that begins with @ is a revision. A file with such a name has "./" in front, which stays.
+    """
     if isinstance(path, list):
         return [normalize(one) for one in path]
-    names = _Protocol._strip_protocol(path).split("/")
-    return "/" + "/".join(name for name in names if name not in ("", "."))
+    names = [name for name in _Protocol._strip_protocol(path).split("/") if name]
+    plain = "/" + "/".join(name for name in names if name != ".")
+    return spelled(plain) if names and names[0] == "." else plain
+
+
+def spelled(path: str) -> str:
+    """Returns a path of the tree as this file system spells it."""
+    return "/." + path if path.startswith("/@") else path
+
+
+def split_revision(path: Any) -> tuple[str, str]:
+    """Returns the front of a path that names a revision, such as "/@v1", or nothing. It also returns the path in the tree."""
+    path = normalize(path)
+    if not path.startswith("/@"):
+        return "", path.removeprefix("/.") if path.startswith("/./") else path
+    name, _, rest = path[1:].partition("/")
+    return "/" + name, "/" + rest
+
+
+def joined(front: str, path: str) -> str:
+    """Undoes split_revision."""
+    return front + path.rstrip("/") if front else spelled(path)
+
+
+def revision_of(front: str) -> int | str:
+    """Returns the revision that the front of a path names. A tag's slashes are written as %2F."""
+    name = unquote(front[2:])
+    return int(name) if re.fullmatch("-?[0-9]+", name) else name
+
+
+def refuse_revisions(*arguments: Any) -> None:
+    """Refuses to write to paths, or lists of them, that name a revision."""
+    for paths in arguments:
+        for path in paths if isinstance(paths, list) else [paths]:
+            if front := split_revision(path)[0]:
+                raise read_only(f"{front[1:]} names a revision, which cannot be written to; a file of that name is ./{front[1:]}")
 
 
 def ancestors(path: str) -> list[str]:
     """Returns the directories that a path lies in, without the root."""
     return [path[:end] for end in range(1, len(path)) if path[end] == "/"]
+
+
+def _plain(fs: AbstractFileSystem, path: Any) -> Any:
+    return type(fs)._strip_protocol(path)
 
 
 def pattern_of(fs: AbstractFileSystem, path: Any, removes: bool = False) -> str | None:
@@ -40,7 +84,7 @@ def pattern_of(fs: AbstractFileSystem, path: Any, removes: bool = False) -> str 
     For a call that removes its matches, a name without * or ? is literal too. Otherwise a second rm of scan[1].pdf would
     remove scan1.pdf.
     """
-    whole = top = str(fs._strip_protocol(path))
+    whole = top = str(_plain(fs, path))
     while glob.has_magic(top) and not fs.exists(top):
         top = posixpath.dirname(top)
     names = whole[len(top):].split("/")
@@ -55,7 +99,7 @@ def expand(fs: AbstractFileSystem, paths: Any, recursive: bool = False, maxdepth
     found: Found = {}
     for path in [paths] if isinstance(paths, str) or hasattr(paths, "__fspath__") else paths:
         pattern = pattern_of(fs, path, removes)
-        tops = fs.glob(pattern, maxdepth=maxdepth, detail=True) if pattern else {fs._strip_protocol(path): None}
+        tops = fs.glob(pattern, maxdepth=maxdepth, detail=True) if pattern else {_plain(fs, path): None}
         depth = maxdepth - 1 if pattern and maxdepth else maxdepth
         for top, details in tops.items():
             if details or not recursive:
@@ -96,11 +140,7 @@ def to_library_pattern(pattern: str) -> str:
 
 
 class Matches(_Protocol):
-    """A file system of only the paths that the library's glob has matched, to which fsspec's glob then applies its
-    own rules.
-    """
-
-    _strip_protocol = staticmethod(normalize)
+    """A file system of only some paths of the tree, to which fsspec's glob then applies its own rules."""
 
     def __init__(self, found: Found) -> None:
         super().__init__()

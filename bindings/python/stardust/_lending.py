@@ -20,6 +20,7 @@ from ._database import Database, writers
 from ._errors import Error, invalid
 from ._library import after_fork
 from ._opening import before_writing, is_url
+from ._store_place import StorePlace
 
 _SWEEP_INTERVAL = 0.1  # seconds between two checks for idle databases
 # A program that has not asked to share the file may rely on having it to itself.
@@ -93,13 +94,13 @@ def borrow(path: str, write: bool, options: dict[str, Any], lock_timeout: float 
         return loan
 
 
-def borrow_url(url: str, options: dict[str, Any], settings: int) -> Loan:
+def borrow_url(url: str, options: dict[str, Any], settings: int, place: StorePlace) -> Loan:
     """Lends the database at a URL, as borrow does. settings is the result of cloud_settings."""
     with _lock:
         key = url, settings, repr(options), True
         if key not in _lent:
             try:
-                _lent[key] = _SharedDatabase(_open(url, True, None, **options))
+                _lent[key] = _SharedDatabase(_open(url, True, None, **{**options, "storage_options": place.pin(options["storage_options"])}))
             except Error as error:
                 if error.code == "no_database":  # fsspec would show a FileNotFoundError as a missing file or an empty directory
                     raise invalid(str(error)) from error

@@ -37,11 +37,11 @@ class Progress(ctypes.Structure):
 
     Attributes:
         directories: The directories that an import or export has made or found.
-        files: The files that an import or export has finished.
+        files: The files that an import, export or prefetch has finished.
         chunks: The pieces of content that a check or backup has verified.
         total_chunks: The pieces that it must verify.
         bytes: The bytes that were read or written so far.
-        total_bytes: The bytes that a check or backup must read.
+        total_bytes: The bytes that a check, backup or prefetch must read.
     """
 
     _fields_ = [(name, c_int64) for name in ("directories", "files", "chunks", "total_chunks", "bytes", "total_bytes")]
@@ -93,6 +93,7 @@ def _prototypes() -> dict[str, list[Any]]:
         "db_import": [result, handle, text, c_int64, handle, watch],
         "db_import_path": [result, handle, text, text, handle, watch],
         "stat": [result, handle, text, flags, c_void_p],
+        "readlink": [result, handle, text],
         "list": [result, handle, text, text, c_size_t, flags, c_void_p, c_size_t, c_void_p],
         "db_open_file": [result, handle, text, out],
         "db_read_file": [result, handle, text, c_void_p, c_size_t, c_void_p],
@@ -172,6 +173,7 @@ def _prototypes() -> dict[str, list[Any]]:
         "snapshot_revision": [result, handle, POINTER(c_int64)],
         "snapshot_cursor": [result, handle, POINTER(c_int64)],
         "snapshot_prefetch": [result, handle, handle, POINTER(c_int64)],
+        "snapshot_prefetch_all": [result, handle, handle, watch],
         "snapshot_call": [result, handle, text, text, handle, out],
         "snapshot_export": [result, handle, c_int64, text, handle, watch],
         "snapshot_resolve": [result, handle, text, POINTER(c_int64)],
@@ -242,8 +244,8 @@ def _open_copy(file: str | None, forks: int) -> ctypes.CDLL:
 
 def _functions(library: ctypes.CDLL) -> dict[str, Any]:
     version = library.stardust_abi_version()
-    if not 2000 <= version < 3000:
-        raise ImportError(f"libstardust has the interface {version}; this package needs 2000 to 2999")
+    if not 2001 <= version < 3000:
+        raise ImportError(f"libstardust has the interface {version}; this package needs 2001 to 2999")
     functions = {}
     for name, (returns, *takes) in _prototypes().items():
         function = functions[name] = getattr(library, "stardust_" + name)

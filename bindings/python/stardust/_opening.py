@@ -18,6 +18,7 @@ from ._errors import Error, invalid
 from ._interrupt import interruptible
 from ._library import after_fork, c
 from ._log import log
+from ._store_place import StorePlace
 from ._types import Path
 from ._watch import Cancel
 
@@ -133,6 +134,7 @@ class Opening:
         self.is_url = is_url(file)
         self.real_path = os.fsdecode(file) if self.is_url else os.path.realpath(os.fsdecode(file))
         self.options = options
+        self._place = StorePlace(self.real_path if self.is_url else "")
         self.write_timeout = write_timeout
 
     def open(self, owner: Owner) -> None:
@@ -159,6 +161,8 @@ class Opening:
     def _acquire(self, owner: Owner, file: bytes, options: dict[str, Any]) -> None:
         """Opens the file for owner. Waits for another writer's lock in short steps, so that Ctrl-C is noticed."""
         if self.is_url:
+            if pinned := self._place.pin(options.get("storageOptions")):
+                options = {**options, "storageOptions": pinned}
             owner._handle = _open_url(file, options).take()
             return log.follow(owner._handle)
         timeout = options.get("lockTimeout", _LOCK_TIMEOUT)

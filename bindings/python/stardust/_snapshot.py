@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import threading
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager, nullcontext
 from datetime import date, datetime
 from functools import partial
@@ -76,7 +76,7 @@ class View(Opener):
     ) -> Report:
         """Copies a file or directory, given by its path or entity, to a directory of the operating system.
 
-        options are those of `Database.import_`, without "host". "replace" overwrites local files that have other content.
+        options are those of `Database.import_`, without those that describe the import. "replace" overwrites local files that have other content.
         progress, problem, cancel and the report are as there.
         """
         with document(options) as given, self._at_one_revision() as view:
@@ -235,6 +235,15 @@ class Snapshot(View):
                 count = self._patiently(partial(number, c.snapshot_prefetch, self._live(), given))
             yield paths[start:start + count]
             start += count
+
+    def prefetch(self, paths: Path | Iterable[Path] = "/", progress: OnProgress = None, cancel: Cancel | None = None) -> None:
+        """Downloads files, and all beneath directories, with few requests. Any process of this machine then reads them from its cache.
+
+        The option cache_size must have room for them. progress and cancel are as for `Database.import_`.
+        """
+        names = [os.fsdecode(path) for path in ([paths] if isinstance(paths, (str, bytes, os.PathLike)) else paths)]
+        with document(cast(Request, names)) as given:
+            self._watch(progress, None, cancel).run(c.snapshot_prefetch_all, self._live(), given)
 
     def revision(self) -> int:
         """Returns the number of the revision that this snapshot shows."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Mapping, Sequence
 from datetime import date
-from typing import Any, Literal, TypedDict
+from typing import Any, Literal, NotRequired, TypedDict
 
 Path = str | bytes | os.PathLike[str] | os.PathLike[bytes]
 Request = str | Mapping[str, Any] | Sequence[Any] | None  # a str is DUST
@@ -26,7 +26,7 @@ class _Node(TypedDict):
     parent: int
     revision: int
     name: str
-    kind: Literal["file", "directory"]
+    kind: Literal["file", "directory", "symlink"]
     size: int
 
 
@@ -38,7 +38,7 @@ class Node(_Node, total=False):
         parent: The entity of its directory.
         revision: The last commit that changed it.
         name: Its name in that directory.
-        kind: "file" or "directory".
+        kind: "file" or "directory". For a symbolic link, stat gives "symlink", and a listing "file".
         size: A file's length in bytes.
         digest: The hash of a file's content, as `{"#sha256": digits}`. A directory has none.
     """
@@ -63,11 +63,17 @@ class Match(Stat):
         path: Its path from the root.
         attributes: Its attributes, or those that select names. They are absent with omit_attributes.
         cursor: Pass this to find as after, to continue behind this match.
+        since: Only of a deleted path: a revision that has it.
+        until: Only of a deleted path: the revision that took it away.
+        removed: Only of a deleted path: whether it was removed, rather than moved.
     """
 
     path: str
     attributes: Attributes
     cursor: str
+    since: NotRequired[int]
+    until: NotRequired[int]
+    removed: NotRequired[bool]
 
 
 class _Version(Node):

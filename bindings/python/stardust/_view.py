@@ -26,7 +26,7 @@ from ._waits import Waits
 
 _BUFFER_SIZE = 256 << 10  # bytes; enough for a page of a listing, and for most files
 _NODE = struct.Struct("=4q12xi64s8x40s")  # stardust_node, without the time's numbers
-_KINDS = None, "file", "directory"
+_KINDS = None, "file", "directory", "symlink"
 
 _T = TypeVar("_T")
 
@@ -69,7 +69,7 @@ def take_buffer() -> ResultBuffer:
 
 def _node(name: str, entity: int, parent: int, revision: int, size: int, kind: int, digest: bytes, modified: bytes) -> Stat:
     node: Any = {"entity": entity, "parent": parent, "revision": revision, "name": name, "kind": _KINDS[kind], "size": size}
-    if kind == 1:
+    if kind != 2:
         node["digest"] = {"#sha256": digest.decode()}
     if modified[0]:
         node["modified"] = modified.rstrip(b"\0").decode()
@@ -184,7 +184,7 @@ class Reader(Owner):
         return io.TextIOWrapper(io.BytesIO(self.read_bytes(path)), encoding or "utf-8", errors).read()
 
     def stat(self, path: Path) -> Stat:
-        """Returns the kind, size, revision and time of a file or directory. It raises FileNotFoundError if there is none."""
+        """Returns the kind, size, revision and time of a file, a directory or a "symlink". It raises FileNotFoundError if there is none."""
         if self._reads_by_snapshot:
             with tree_path(path), self._at_one_revision() as view:
                 return view.stat(path)
@@ -195,6 +195,11 @@ class Reader(Owner):
             return buffer.node(last_name(name))
         finally:
             buffer.give_back()
+
+    def readlink(self, path: Path) -> str:
+        """Returns the target of a symbolic link. Reading a link as a file raises an Error with the code is_link."""
+        with tree_path(path) as name, self._at_one_revision() as view:
+            return cast(str, view._ask(c.readlink, view._live(), name))
 
     def _kind(self, path: Path) -> str | None:
         if self._reads_by_snapshot:
@@ -269,7 +274,7 @@ class Reader(Owner):
         where: str | Sequence[str] | None = None, name: str | None = None, iname: str | None = None, path_pattern: str | None = None,
         kind: Kind | None = None, min_size: int | None = None, max_size: int | None = None,
         digest: str | Mapping[str, str] | None = None, since: int | None = None, omit_attributes: bool | None = None,
-        select: str | Sequence[str] | None = None,
+        select: str | Sequence[str] | None = None, deleted: bool = False,
     ) -> Iterator[Match]:
         """Yields the nodes at and beneath a path whose attributes match a filter. All are of one revision.
 
@@ -297,10 +302,13 @@ class Reader(Owner):
             since: A revision after which the node has changed.
             omit_attributes: Leaves "attributes" out of the matches, which is faster.
             select: The only attributes that the matches have, such as `["title", "labels"]`.
+            deleted: Searches the paths that were removed or moved away, by their last version, and takes no order_by or after.
+                restore(match["path"], match["since"]) brings one back.
         """
         arguments = find_arguments(
             filter, order_by=order_by, limit=limit, after=after, where=where, name=name, iname=iname, path_pattern=path_pattern,
             kind=kind, min_size=min_size, max_size=max_size, digest=digest, since=since, omit_attributes=omit_attributes, select=select,
+            deleted=deleted or None,
         )
         with tree_path(path) as top:
             return self._search(top, *arguments).matches()

@@ -150,6 +150,10 @@ class _View[Sync: (_database.Database, _snapshot.Snapshot, _transaction.Transact
         """Returns the kind, size, revision and time of a file or directory."""
         return await self._read(lambda view: view.stat(path))
 
+    async def readlink(self, path: Path) -> str:
+        """Returns the target of a symbolic link."""
+        return await self._read(lambda view: view.readlink(path))
+
     async def exists(self, path: Path) -> bool:
         """Reports whether a path names a file or directory."""
         return await self._read(lambda view: view.exists(path))
@@ -186,7 +190,7 @@ class _View[Sync: (_database.Database, _snapshot.Snapshot, _transaction.Transact
         where: str | Sequence[str] | None = None, name: str | None = None, iname: str | None = None, path_pattern: str | None = None,
         kind: Kind | None = None, min_size: int | None = None, max_size: int | None = None,
         digest: str | Mapping[str, str] | None = None, since: int | None = None, omit_attributes: bool | None = None,
-        select: str | Sequence[str] | None = None,
+        select: str | Sequence[str] | None = None, deleted: bool = False,
     ) -> AsyncIterator[Match]:
         """Yields the nodes at and beneath a path whose attributes match a filter. `stardust.Database.find` has the options.
 
@@ -196,6 +200,7 @@ class _View[Sync: (_database.Database, _snapshot.Snapshot, _transaction.Transact
         arguments = find_arguments(
             filter, order_by=order_by, limit=limit, after=after, where=where, name=name, iname=iname, path_pattern=path_pattern,
             kind=kind, min_size=min_size, max_size=max_size, digest=digest, since=since, omit_attributes=omit_attributes, select=select,
+            deleted=deleted or None,
         )
         with tree_path(path) as top:
             search = await self._search(top, *arguments)
@@ -579,10 +584,10 @@ class Database(_View[_database.Database]):
         """Returns the versions that a path had, the oldest first."""
         return await in_thread(self.sync.history, path)
 
-    async def copy(self, source: Path, target: Path, *, at: Revision | Snapshot | None = None, exclusive: bool = False) -> Node:
+    async def copy(self, source: Path, target: Path, *, at: Revision | Snapshot | None = None, exclusive: bool = False, exact: bool = False) -> Node:
         """Copies a file or directory with its attributes, as it is now or at a revision. See `stardust.Database.copy`."""
         with tree_path(source) as name:
-            database, flags = await self._wait_for_transactions(), EXCLUSIVE if exclusive else 0
+            database, flags = await self._wait_for_transactions(), _database.copy_flags(exclusive, exact)
             async with self._snapshot_handle(at) as originals:
                 return cast(Node, await self._call_untimed(database, c.db_copy, name, text(os.fspath(target), "target"), originals, flags, 0))
 

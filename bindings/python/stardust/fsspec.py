@@ -1,6 +1,7 @@
 """A database as a file system of fsspec, which pandas, pyarrow and DuckDB read and write.
 
     pandas.read_parquet("stardust://sales/2026.parquet", storage_options={"database": "/srv/data.stardust"})
+    pandas.read_parquet("stardust://@v1/sales/2026.parquet", storage_options={"database": "/srv/data.stardust"})  # at a tag
     files = fsspec.filesystem("stardust", database="data.stardust", as_of="yesterday")
     lake = fsspec.filesystem("stardust", database="s3://lab/store", target_options={"profile": "lab"})
 
@@ -13,11 +14,13 @@ from __future__ import annotations
 import io
 import os
 import posixpath
+import warnings
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, nullcontext, suppress
 from datetime import UTC, datetime
-from functools import partial, partialmethod
+from functools import cache, partial, partialmethod
 from glob import has_magic
+from itertools import groupby
 from typing import Any, cast
 
 from fsspec import AbstractFileSystem  # type: ignore[import-not-found]
@@ -34,12 +37,26 @@ from ._file import Text, open_file, raw_mode
 from ._fsspec_download import BlockReader, replacing
 from ._fsspec_edits import Edits
 from ._fsspec_output import Output
-from ._fsspec_paths import Found, Matches, ancestors, expand, normalize, pattern_of, plan_copy, to_library_pattern
+from ._fsspec_paths import (
+    Found,
+    Matches,
+    ancestors,
+    expand,
+    joined,
+    normalize,
+    pattern_of,
+    plan_copy,
+    refuse_revisions,
+    revision_of,
+    split_revision,
+    to_library_pattern,
+)
 from ._fsspec_transaction import FileSystemTransaction
 from ._lending import Loan, before_exit, borrow, borrow_url, close_idle, cloud_settings
 from ._opening import file_name, is_url, seconds
 from ._raw import Opener
 from ._snapshot import Snapshot
+from ._store_place import StorePlace
 from ._transaction import Transaction
 from ._types import NewAttributes, Path, Revision
 from ._view import this_thread
@@ -53,9 +70,17 @@ _SCHEMES = {"s3": "s3", "s3a": "s3", "gs": "gs", "gcs": "gs", "az": "az", "abfs"
 class _PerCloneState:
     """Keeps attributes out of the __dict__ that a file system shares with its clones; see _with_view."""
 
-    __slots__ = ("_listed", "_snapshot")
+    __slots__ = ("_listed", "_named", "_snapshot")
     _snapshot: Opener | None  # what a clone reads: a snapshot, or a transaction
     _listed: Found  # the details of the files that a running copy has listed
+    _named: Callable[[str], Snapshot] | None  # gives a clone the same snapshot for each path with the same front
+
+
+class _StripProtocol:
+    """fsspec's caches go by the names that this method returns. So for an instance with as_of, they have its revision in front."""
+
+    def __get__(self, fs: StardustFileSystem | None, _: object = None) -> Callable[[Any], Any]:
+        return normalize if fs is None or fs._snapshot or fs._revision is None else fs._with_own_revision
 
 
 class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[misc]
@@ -74,6 +99,7 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
     root_marker = "/"
     transaction_type = FileSystemTransaction
     cachable = False  # a relative path or time means something else later
+    _strip_protocol = _StripProtocol()
 
     def __init__(
         self, database: Path | Database | None = None, *, as_of: Revision | None = None,
@@ -82,7 +108,8 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
         create: bool | str = False, cache_size: int | None = None, outage_timeout: float | None = None,
         fo: Path | None = None, target_protocol: str | None = None, target_options: Mapping[str, Any] | None = None, **common: object,
     ) -> None:
-        self._snapshot, self._listed = None, {}
+        self._snapshot, self._listed, self._named = None, {}, None
+        self._revision: int | None = None
         super().__init__()
         unknown = sorted(set(common) - _COMMON_OPTIONS)
         if unknown:
@@ -103,14 +130,13 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
         self._database: Database | str
         self._database = source if isinstance(source, Database) else _absolute(source)
         self._url = self._database if isinstance(self._database, str) and is_url(self._database) else None
-        self._settings = cloud_settings() if self._url else 0
+        self._settings, self._place = cloud_settings() if self._url else 0, StorePlace(self._url or "")
         self._options: dict[str, Any] = {"passphrase": passphrase, "identities": identities, "write_timeout": write_timeout}
         self._options.update(checksum_reads=checksum_reads, create=create and bool(self._url))
         is_chained_file = target_protocol in ("file", "local")  # its target_options are those of fsspec's local file system
         self._options.update(cache_size=cache_size, outage_timeout=outage_timeout, storage_options=None if is_chained_file else target_options)
         self._keep_open = seconds(keep_open, "keep_open") or 0
         self._lock_timeout = lock_timeout
-        self._revision: int | None = None
         if as_of is not None:
             with self._borrow(write=False) as db, db.as_of(as_of) as past:
                 self._revision = past._cursor
@@ -119,7 +145,7 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
         """Gives another process the same file and revision, whatever their names mean by then."""
         options = {"as_of": self._revision, "lock_timeout": self._lock_timeout, "keep_open": self._keep_open, **self._options}
         options["target_options"] = options.pop("storage_options")
-        return partial(type(self), **options), (self._database,)
+        return partial(_unpickle, type(self), self._place, **options), (self._database,)
 
     @property
     def _fs_token(self) -> str:
@@ -127,9 +153,11 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
         file = self._database if isinstance(self._database, str) else self._database._opening.real_path
         return cast(str, tokenize(type(self), file, self._revision, self._options))
 
-    @classmethod
-    def _strip_protocol(cls, path: Any) -> Any:
-        return normalize(path)
+    def _with_own_revision(self, path: Any) -> Any:
+        if isinstance(path, list):
+            return [self._with_own_revision(one) for one in path]
+        front, rest = split_revision(path)
+        return joined(front or f"/@{self._revision}", rest)
 
     def _borrow(self, write: bool) -> Loan:
         if write and self._revision is not None:
@@ -137,7 +165,7 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
         if isinstance(self._database, Database):
             return Loan(self._database)
         if self._url:
-            return borrow_url(self._url, self._options, self._settings)
+            return borrow_url(self._url, self._options, self._settings, self._place)
         return borrow(self._database, write, self._options, self._lock_timeout, self._keep_open)
 
     def invalidate_cache(self, path: str | None = None) -> None:
@@ -163,16 +191,25 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
         return not isinstance(self._database, str) or bool(self._url) or os.path.exists(self._database)
 
     @contextmanager
-    def _view(self) -> Iterator[Opener]:
-        if self._snapshot:
+    def _view(self, front: str = "") -> Iterator[Opener]:
+        """Yields what has the paths with a front, as split_revision returns it."""
+        if self._snapshot and not front:
             yield self._snapshot
-            return
-        with self._borrow(write=False) as db:
-            if self._revision is None:
-                yield db
-            else:
-                with _snapshot_at(db, self._revision) as past:
-                    yield past
+        elif front and self._named:
+            yield self._named(front)
+        else:
+            with self._borrow(write=False) as db, self._snapshot_for(db, front) or nullcontext(db) as view:
+                yield view
+
+    def _snapshot_for(self, db: Database, front: str) -> Snapshot | None:
+        """Returns a new snapshot, or None for the latest revision. A missing one raises ValueError, since fsspec would show
+        FileNotFoundError as an empty directory.
+        """
+        revision = revision_of(front) if front else self._revision
+        try:
+            return None if revision is None else db.as_of(revision)
+        except FileNotFoundError as error:
+            raise invalid(f"{front[1:] or 'as_of'}: {error}") from error
 
     def _with_view(self, view: Any) -> StardustFileSystem:
         """Returns a clone of this file system that reads a snapshot or a transaction. The two share their __dict__,
@@ -180,7 +217,7 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
         """
         clone: StardustFileSystem = object.__new__(type(self))
         clone.__dict__ = self.__dict__
-        clone._snapshot, clone._listed = view, {}
+        clone._snapshot, clone._listed, clone._named = view, {}, self._named
         return clone
 
     @contextmanager
@@ -189,8 +226,10 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
         if self._snapshot or not self._has_file():
             yield self
             return
-        with self._view() as view, view._at_one_revision() as snapshot:
-            yield self._with_view(snapshot)
+        with self._view() as view, view._at_one_revision() as snapshot, ExitStack() as named:
+            fixed = self._with_view(snapshot)
+            fixed._named = cache(lambda front: cast(Snapshot, named.enter_context(self._view(front))))
+            yield fixed
 
     @contextmanager
     def _as_source(self) -> Iterator[StardustFileSystem]:
@@ -237,10 +276,21 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
 
     def glob(self, path: str, maxdepth: int | None = None, **options: Any) -> Any:
         """Returns the paths that match a pattern, all of one revision."""
-        if isinstance(self._snapshot, Transaction) and has_magic(path):  # so that the transaction depends only on the matches
-            nodes = self._snapshot._glob(to_library_pattern(normalize(path)))
-            return Matches({name: _details(name, node) for name, node in nodes.items()}).glob(path, maxdepth, **options)
-        return self._read_many("glob", path, maxdepth, **options)
+        if not has_magic(path):
+            return self._read_many("glob", self._strip_protocol(path), maxdepth, **options)
+        front, pattern = split_revision(self._strip_protocol(path))
+        pattern += "/" if path.endswith("/") else ""
+        found: Found
+        if isinstance(self._snapshot, Transaction) and not front:  # so that the transaction depends only on the matches
+            found = {name: _details(name, node) for name, node in self._snapshot._glob(to_library_pattern(pattern.rstrip("/"))).items()}
+        elif front or not has_magic(pattern.split("/")[1]):
+            return self._read_many("glob", joined(front, pattern) + ("/" if front and path.endswith("/") else ""), maxdepth, **options)
+        else:  # the names that begin with @ must be matched without their "./"
+            depth = None if "**" in pattern else pattern.rstrip("/").count("/")
+            found = {split_revision(name)[1]: details for name, details in self.find("/", depth, withdirs=True, detail=True).items()}
+        matches = Matches(found).glob(pattern, maxdepth, detail=True)
+        matches = {joined("", name): {**details, "name": joined("", name)} for name, details in matches.items()}
+        return matches if options.get("detail") else list(matches)
 
     def expand_path(self, path: Any, recursive: bool = False, maxdepth: int | None = None, withdirs: bool = True, **_: object) -> list[str]:
         """Returns the paths that patterns and directories stand for. A name that exists is taken literally."""
@@ -267,6 +317,7 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
         self, lpath: Any, rpath: Any, recursive: bool = False, callback: Any = None, maxdepth: int | None = None, **options: Any,
     ) -> None:
         """Copies local files into the database. Outside a transaction, each file is a commit."""
+        refuse_revisions(rpath)
         source = make_path_posix(lpath) if isinstance(lpath, str) else lpath
         with self._kept_open():
             _, sources, targets = plan_copy(LocalFileSystem(), source, rpath, self._is_target_directory, recursive, maxdepth)
@@ -295,10 +346,13 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
 
     def cp_file(self, path1: str, path2: str, **_: object) -> None:
         """Gives path2 the content of path1. For a directory, it only makes path2."""
+        refuse_revisions(path2)
         with self._kept_open(), self._as_source() as fixed:  # the fixed view keeps the content from being forgotten
             source = self._listed.get(path1) or fixed.info(path1)
             if source["type"] == "directory":
                 self.makedirs(path2, exist_ok=True)
+            elif source["type"] == "link":
+                raise invalid(f"{path1} is a symbolic link; Database.copy copies those")
             else:
                 self._edit(lambda edits: edits.copy(source["sha256"], normalize(path2)))
 
@@ -307,31 +361,34 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
         if isinstance(path, str) and not has_magic(path) and not recursive:
             return self.cat_file(path, **options)
         with self._at_one_revision() as fixed:
-            view = fixed._snapshot
             paths = []
-            if isinstance(view, Snapshot) and view._downloads and not options:
+            if isinstance(fixed._snapshot, Snapshot) and fixed._snapshot._downloads and not options:
                 with suppress(FileNotFoundError):  # fsspec's own method tells a missing directory from an empty one
                     paths = fixed.expand_path(path, recursive, withdirs=not recursive)
             if len(paths) < 2:
                 return AbstractFileSystem.cat(fixed, path, recursive, on_error, **options)
             contents = {}
-            for group in cast(Snapshot, view)._in_downloaded_groups(paths):
-                contents.update(AbstractFileSystem.cat(fixed, group, False, on_error))
+            for front, pairs in groupby(map(split_revision, paths), key=lambda pair: pair[0]):
+                with fixed._view(front) as view:
+                    for group in cast(Snapshot, view)._in_downloaded_groups([rest for _, rest in pairs]):
+                        contents.update(AbstractFileSystem.cat(fixed, [joined(front, rest) for rest in group], False, on_error))
             return dict(sorted(contents.items()))
 
     def cat_file(self, path: str, start: int | None = None, end: int | None = None, **options: Any) -> Any:
         """Returns a file's bytes from the offset start, up to but without end."""
         if start is not None or end is not None or options:
             return super().cat_file(path, start, end, **options)
-        with self._view() as view:
-            return view.read_bytes(self._strip_protocol(path))
+        front, rest = split_revision(path)
+        with self._view(front) as view:
+            return view.read_bytes(rest)
 
     def info(self, path: str, **_: object) -> dict[str, Any]:
         """Returns a node's "name", "type", "size" and "revision", a file's "sha256", and "mtime" in seconds if that is known."""
-        path = self._strip_protocol(path)
-        with self._view() as view:
+        path = normalize(path)
+        front, rest = split_revision(path)
+        with self._view(front) as view:
             try:
-                return _details(path, view.stat(path))
+                return _details(path, view.stat(rest))
             except NotADirectoryError as error:  # fsspec's callers only expect FileNotFoundError
                 raise FileNotFoundError(path) from error
 
@@ -348,7 +405,7 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
         return self._kind(path) == "directory"
 
     def _kind(self, path: str) -> str | None:
-        """Returns "file", "directory", or None for a missing path. fsspec's own methods would also report a wrong
+        """Returns "file", "directory", "link", or None for a missing path. fsspec's own methods would also report a wrong
         passphrase as missing.
         """
         try:
@@ -360,31 +417,36 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
         """Returns the time that an import kept, else that of the last commit of the node; 1970 if neither is known."""
         return datetime.fromtimestamp(self.info(path).get("mtime", 0), UTC)
 
-    def ls(self, path: str, detail: bool = True, **_: object) -> list[Any]:
+    def ls(self, path: str, detail: bool = True, skips_links: bool = False, **_: object) -> list[Any]:
         """Returns the `info` of each entry of a directory, or without detail only their paths."""
-        with self._at_one_revision() as fixed, fixed._view() as view:
+        front, top = split_revision(path)
+        with self._at_one_revision() as fixed, fixed._view(front) as view:
             itself = fixed.info(path)
-            top = itself["name"]
-            if itself["type"] == "file":
+            if itself["type"] != "directory":
                 found = [itself]
             elif detail and not isinstance(view, Transaction):  # only a stat has the time
                 paths = [posixpath.join(top, name) for name in view.listdir(top)]
-                found = [_details(one, view.stat(one)) for one in paths]
+                found = [_details(joined(front, one), view.stat(one)) for one in paths]
             else:
-                found = [_details(posixpath.join(top, node["name"]), node) for node in view.scandir(top)]
+                found = [_details(joined(front, posixpath.join(top, node["name"])), node) for node in view.scandir(top)]
+        if skips_links and (links := [one["name"] for one in found if one["type"] == "link"]):
+            warnings.warn(f"skipped {len(links)} symbolic link(s), such as {links[0]}; an import with followLinks stores their targets", stacklevel=2)
+            found = [one for one in found if one["type"] != "link"]
         return found if detail else [one["name"] for one in found]
 
     def walk(self, path: str, maxdepth: int | None = None, topdown: bool = True, on_error: Any = None, **options: Any) -> Any:
-        """Yields what os.walk does. All is of one revision, without what the caller has removed since."""
+        """Yields what os.walk does. All is of one revision, without what the caller has removed since. It skips links, and warns."""
         def is_gone(path: str) -> bool:
-            return not removed.isdisjoint([path, *ancestors(path)]) and not self.exists(path)
+            return not removed.isdisjoint([path, *ancestors(path)]) and not self.exists(joined("", path))
 
+        options["skips_links"] = True  # for ls
         with self._at_one_revision() as fixed, this_thread.removals() as removed:
             for top, directories, files in AbstractFileSystem.walk(fixed, path, maxdepth, topdown, on_error or _omit_missing, **options):
-                for names in (directories, files) if removed else ():
-                    for name in [name for name in names if is_gone(posixpath.join(top, name))]:
+                front, above = split_revision(top)
+                for names in (directories, files) if removed and not front else ():
+                    for name in [name for name in names if is_gone(posixpath.join(above, name))]:
                         names.remove(name) if isinstance(names, list) else names.pop(name)
-                if not removed or not is_gone(top):
+                if not removed or front or not is_gone(above):
                     yield top, directories, files
 
     def find(self, path: str, maxdepth: int | None = None, withdirs: bool = False, detail: bool = False, **options: Any) -> Any:
@@ -420,17 +482,21 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
         is_copied: bool = False, attributes: NewAttributes = None, block_size: int | None = None, cache_type: str | None = None,
         **options: object,
     ) -> Any:
-        path = self._strip_protocol(path)
+        path = normalize(path)
         if mode == "rb" and cache_type == "none" and "size" in options:  # as blockcache opens a file, to replace its cache
             return BlockReader(self, self._open(path), path, block_size)
         mode = "xb" if must_be_new else mode  # fsspec's put_file always asks for wb
         writes = raw_mode(mode) != "rb"
+        if writes and self._revision is None:  # otherwise _borrow refuses
+            refuse_revisions(path)
+        front, path = split_revision(path)
         if writes and not autocommit and self._intrans:
             return self.transaction.open(path, mode, behind_output, attributes)
         loan = self._borrow(writes)
         db, ended = loan.database, before_exit.watch(loan)
         try:
-            view = db if writes else self._snapshot or (db if self._revision is None else _snapshot_at(db, self._revision))
+            held = (self._named(front) if self._named else None) if front else self._snapshot
+            view = db if writes else held or self._snapshot_for(db, front) or db
             file: Any
             if is_copied:
                 file = io.BufferedReader(view._open_file(path).verified())
@@ -445,9 +511,10 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
         return Output(file, mode, autocommit) if writes and (behind_output or not autocommit) else file
 
     def _make_directory(self, path: str, parents: bool, exist_ok: bool) -> None:
+        refuse_revisions(path)
         if not self._intrans:
             with self._borrow(write=True) as db:
-                db.mkdir(self._strip_protocol(path), parents=parents, exist_ok=exist_ok)
+                db.mkdir(normalize(path), parents=parents, exist_ok=exist_ok)
             return
         self._edit(lambda edits: edits.make_directory(self._strip_protocol(path), parents, exist_ok), reads=False)
 
@@ -461,14 +528,17 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
 
     def rmdir(self, path: str) -> None:
         """Removes an empty directory."""
+        refuse_revisions(path)
         self._edit(lambda edits: edits.rmdir(self._strip_protocol(path)))
 
     def rm_file(self, path: str) -> None:
         """Removes a file. History keeps it."""
+        refuse_revisions(path)
         self._edit(lambda edits: edits.rm_file(self._strip_protocol(path)))
 
     def rm(self, path: str | list[str], recursive: bool = False, maxdepth: int | None = None) -> None:
         """Removes files, and with recursive also directories, in one commit. The root is emptied, and stays."""
+        refuse_revisions(path)
         self._edit(lambda edits: edits.rm(path, recursive, maxdepth))
 
     def touch(self, path: str, truncate: bool = True, **options: Any) -> None:
@@ -487,7 +557,12 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
 
     def mv(self, path1: Any, path2: Any, recursive: bool = False, maxdepth: int | None = None, **_: object) -> None:
         """Renames a node in one commit, or several. Directories among those need recursive."""
+        refuse_revisions(path1, path2)
         self._edit(lambda edits: edits.mv(path1, path2, recursive, maxdepth))
+
+
+def _unpickle(cls: type[StardustFileSystem], place: StorePlace, database: Path | Database, **options: Any) -> StardustFileSystem:
+    return cls(database, **{**options, "target_options": place.pin(options["target_options"])})
 
 
 def _absolute(database: Path) -> str:
@@ -509,18 +584,10 @@ def _omit_missing(error: OSError) -> None:
         raise error
 
 
-def _snapshot_at(db: Database, revision: int) -> Snapshot:
-    """Returns a snapshot of a revision. A forgotten revision raises ValueError, since fsspec would show
-    FileNotFoundError as an empty directory.
-    """
-    try:
-        return db.as_of(revision)
-    except FileNotFoundError as error:
-        raise invalid(f"as_of: {error}") from error
-
-
 def _details(path: str, node: Any) -> dict[str, Any]:
     details = {"name": path, "type": node["kind"], "size": node["size"], "revision": node["revision"]}
+    if node["kind"] == "symlink":
+        details.update(type="link", islink=True)
     if "digest" in node:
         details["sha256"] = node["digest"]["#sha256"]
     if "modified" in node:

@@ -315,3 +315,21 @@ func (m *moveDetector) planMove(item *ImportItem, entity, parent int64) error {
 	item.Entity, item.Revision, item.Outcome = entity, n.Revision, Moved
 	return m.plan.updateItemMetadata(item)
 }
+
+// SetDirectoryAttributes plans attributes for a directory that an import goes into, as a Put sets them. isNew says that this
+// plan makes the directory.
+func (p *Plan) SetDirectoryAttributes(entity int64, isNew bool, changes []Change) (err error) {
+	earlier := len(p.facts)
+	if isNew {
+		err = p.changeAttributes(entity, nil, changes, replaceValue)
+	} else {
+		err = p.setAttributes(entity, changes, replaceValue)
+	}
+	for i, fact := range slices.Backward(p.facts[:earlier]) {
+		if fact.Entity == entity { // the facts of one entity must be adjacent
+			p.facts = slices.Insert(p.facts[:earlier], i+1, slices.Clone(p.facts[earlier:])...)
+			break
+		}
+	}
+	return err
+}

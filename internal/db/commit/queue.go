@@ -528,6 +528,9 @@ func (q *Queue) write(group []*request) (appended bool, err error) {
 				continue
 			}
 			p.annotateOrigin(r.ctx)
+			if err := p.annotateRemovals(); err != nil {
+				return err
+			}
 			t := p.transaction(at)
 			if err := tx.Apply(t); err != nil {
 				return err

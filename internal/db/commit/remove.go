@@ -1,6 +1,7 @@
 package commit
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/stardustdb/stardust/internal/db/tree"
@@ -169,4 +170,13 @@ func (p *Plan) removeIfEmptied(n *catalog.Node, leaving map[int64]bool) error {
 		}
 	}
 	return p.retract(n)
+}
+
+// annotateRemovals records the removal of directories that imports have written.
+func (p *Plan) annotateRemovals() error {
+	annotations, err := tree.RemovalAnnotations(&p.tx.View, p.facts)
+	for _, name := range slices.Sorted(maps.Keys(annotations)) {
+		p.Annotate(name, annotations[name])
+	}
+	return err
 }

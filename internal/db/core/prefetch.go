@@ -1,7 +1,9 @@
 package core
 
 import (
+	"cmp"
 	"context"
+	"slices"
 
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 	"github.com/stardustdb/stardust/internal/storage/chunk"
@@ -41,4 +43,73 @@ func (v Tree) PrefetchBesideCatchUp(path string) (finish func(isNeeded bool)) {
 		}
 		<-done
 	}
+}
+
+// PrefetchProgress says how far [Tree.PrefetchAll] has come.
+type PrefetchProgress struct{ Files, Bytes, TotalBytes int64 }
+
+// PrefetchAll downloads the files at and beneath some paths, with few requests, so that later reads find them in the cache.
+// v's revision must be pinned. It returns the errors of reading those files.
+func (v Tree) PrefetchAll(paths []string, progress func(PrefetchProgress)) error {
+	files, err := v.filesBeneath(paths)
+	if err != nil {
+		return WithOp(OpOpen, err)
+	}
+	// Files that were written together lie together in the bucket.
+	slices.SortFunc(files, func(a, b prefetchedFile) int {
+		return cmp.Or(cmp.Compare(a.revision, b.revision), cmp.Compare(a.entity, b.entity))
+	})
+	var done PrefetchProgress
+	digests := make([]digest.Digest, len(files))
+	for i, f := range files {
+		digests[i], done.TotalBytes = f.digest, done.TotalBytes+f.size
+	}
+	for len(files) > 0 {
+		count := max(v.Prefetch(digests), 1)
+		for _, f := range files[:count-1] {
+			done.Bytes += f.size
+		}
+		// Prefetch may have covered only a part of the last file, and reports no error.
+		if _, err := v.writePayloadFrom(&progressWriter{&done, progress}, digests[count-1], 0); err != nil {
+			return err
+		}
+		done.Files, files, digests = done.Files+int64(count), files[count:], digests[count:]
+		progress(done)
+	}
+	return nil
+}
+
+type prefetchedFile struct {
+	digest                 digest.Digest
+	entity, revision, size int64
+}
+
+func (v Tree) filesBeneath(paths []string) (files []prefetchedFile, _ error) {
+	for _, path := range paths {
+		top, err := v.NodeAtPath(path)
+		if err != nil {
+			return nil, err
+		}
+		for step, err := range (exportedTree{v}).Walk(top.Entity) {
+			if err != nil {
+				return nil, err
+			}
+			if n := step.Node; n.File {
+				files = append(files, prefetchedFile{n.Digest, n.Entity, n.Revision, n.Size})
+			}
+		}
+	}
+	return files, nil
+}
+
+// progressWriter only counts what it is given.
+type progressWriter struct {
+	done   *PrefetchProgress
+	report func(PrefetchProgress)
+}
+
+func (w *progressWriter) Write(p []byte) (int, error) {
+	w.done.Bytes += int64(len(p))
+	w.report(*w.done)
+	return len(p), nil
 }

@@ -56,6 +56,8 @@ type Run struct {
 	Host  string
 	// Destinations are the directories that it imports into, and Files the paths that it puts to.
 	Destinations, Files []string
+	// Removed has the destinations that were removed after it.
+	Removed []string
 	// Sources are the local paths that it imports, for display. Origins tell its series apart, by the [PathKey] of the destination.
 	Sources []string
 	Origins map[Key]Origin
@@ -191,6 +193,7 @@ func newDecider(history History, request Request) *decider {
 	}
 	d.Commits, d.decision.Origins = slices.Clone(d.Commits), make(map[string]map[Key]Origin)
 	d.joinUnrecorded()
+	d.endRemovedSeries()
 	return d
 }
 

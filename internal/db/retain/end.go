@@ -67,3 +67,21 @@ func (d *decider) unknown(id string, series runsByJob) error {
 	}
 	return err
 }
+
+// endRemovedSeries takes a run out of its series if the directory that it alone has written was removed, as happens to a
+// checkpoint. The run then expires like any commit. A series with several runs is a backup, and must outlast such a mistake.
+func (d *decider) endRemovedSeries() {
+	jobs := d.findJobs()
+	writers := make(map[string]int) // the jobs, by path
+	for j := range jobs {
+		writers[j.path]++
+	}
+	for j, runs := range jobs {
+		commit := &d.Commits[runs[0].index]
+		if j.kind == imports && slices.Contains(commit.Run.Removed, j.path) && writers[j.path] == 1 && d.hasRunOnce(j, runs) {
+			run := *commit.Run
+			run.Ended = append(slices.Clip(run.Ended), j.endKey())
+			commit.Run = &run
+		}
+	}
+}

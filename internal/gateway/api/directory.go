@@ -187,7 +187,7 @@ func (h *Handler) copy(ctx context.Context, in *CopyRequest) (record stardust.Re
 	if err := checkDestination(ctx, h.currentTree(ctx), in.To); err != nil {
 		return record, err
 	}
-	options := &history.CopyOptions{Merge: in.Replace, Exact: in.Exact, Guard: accountGuard{g}}
+	options := &history.CopyOptions{Merge: in.Replace, Exact: in.Exact, KeepAdded: g.Path(in.From) != g.Path(in.To), Guard: accountGuard{g}}
 	report, err := history.Copy(ctx, h.db, stardust.Tree(past), g.Path(in.From), g.Path(in.To), options)
 	return report.Top, err
 }

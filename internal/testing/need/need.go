@@ -63,6 +63,7 @@ const (
 	Umoci           Thing = "umoci"              // unpacks the OCI image
 	OldestPython    Thing = "oldest-python"      // the oldest Python that the wheel claims, from conda-forge, in bin/
 	NewestPython    Thing = "newest-python"      // the newest, likewise
+	PythonModels    Thing = "python-models"      // conda-forge's Python with PyTorch, datasets, safetensors and DuckDB, in bin/
 	Actionlint      Thing = "actionlint"         // conda-forge's linter of GitHub's workflows, in bin/
 	Dpkg            Thing = "dpkg-deb"           // unpacks the .deb
 	GCCSanitizers   Thing = "gcc's sanitizers"   // find faults of memory
@@ -167,6 +168,7 @@ func entries() []entry {
 		{Nfpm, "the .deb and the .rpm", deps, built("nfpm")},
 		{Umoci, "the image of a release", "apt-get install umoci", program("umoci")},
 		{OldestPython, "signals, and a release's wheel, on the oldest Python", deps + ", with micromamba", built("_python-oldest/bin/python")},
+		{PythonModels, "the tutorial with a real model, and a training job", "make pythons, with micromamba", built("_python-models/bin/python")},
 		{NewestPython, "a release's wheel on the newest Python", "make pythons, with micromamba", built("_python-newest/bin/python")},
 		{Actionlint, "the lint of the workflows", deps + ", with micromamba", built("actionlint")},
 		{Dpkg, "the files of the .deb", "apt-get install dpkg", program("dpkg-deb")},

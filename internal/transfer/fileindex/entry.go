@@ -31,15 +31,20 @@ type Entry struct {
 
 	Entity   int64 // the node that it became
 	Revision int64 // that node's revision
+	// Content is the digest of a file that was stored, and has become no node yet. Otherwise it is empty.
+	Content string
 }
 
-const racyBit = 0x80
+const racyBit, contentBit = 0x80, 0x40
 
 // appendEntry encodes an entry.
 func appendEntry(b []byte, e *Entry) []byte {
 	kind := byte(e.Kind)
 	if e.Racy {
 		kind |= racyBit
+	}
+	if e.Content != "" {
+		kind |= contentBit
 	}
 	b = binary.AppendUvarint(b, uint64(len(e.Name)))
 	b = append(b, e.Name...)
@@ -50,7 +55,11 @@ func appendEntry(b []byte, e *Entry) []byte {
 	b = binary.AppendUvarint(b, e.Inode)
 	b = binary.AppendUvarint(b, uint64(e.Mode))
 	b = binary.AppendUvarint(b, uint64(e.Entity))
-	return binary.AppendUvarint(b, uint64(e.Revision))
+	b = binary.AppendUvarint(b, uint64(e.Revision))
+	if e.Content != "" {
+		b = append(binary.AppendUvarint(b, uint64(len(e.Content))), e.Content...)
+	}
+	return b
 }
 
 var errDamaged = errors.New("the index is damaged")
@@ -61,7 +70,7 @@ func decodeEntries(block string, into []Entry) ([]Entry, error) {
 	for d.rest != "" {
 		e := Entry{Name: d.readText()}
 		kind := d.readByte()
-		e.Kind, e.Racy = Kind(kind&^racyBit), kind&racyBit != 0
+		e.Kind, e.Racy = Kind(kind&^(racyBit|contentBit)), kind&racyBit != 0
 		e.Size = int64(d.readUvarint())
 		e.MTime = d.readVarint()
 		e.CTime = e.MTime + d.readVarint()
@@ -69,6 +78,9 @@ func decodeEntries(block string, into []Entry) ([]Entry, error) {
 		e.Mode = uint32(d.readUvarint())
 		e.Entity = int64(d.readUvarint())
 		e.Revision = int64(d.readUvarint())
+		if kind&contentBit != 0 {
+			e.Content = d.readText()
+		}
 		if d.bad || e.Kind > Link || e.Name == "" {
 			return nil, errDamaged
 		}

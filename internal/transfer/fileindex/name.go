@@ -22,3 +22,6 @@ func IsName(name string) bool {
 	name, ok := strings.CutSuffix(name, suffix)
 	return ok && len(name) > 16 && strings.Trim(name, "0123456789abcdef-") == ""
 }
+
+// StagedPath returns the path of the index that lists what an import with the index at path has stored, but not committed.
+func StagedPath(path string) string { return strings.TrimSuffix(path, suffix) + "-0" + suffix }

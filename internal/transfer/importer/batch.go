@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/stardustdb/stardust/internal/transfer"
@@ -8,6 +9,9 @@ import (
 )
 
 // Limits on one commit of an import.
+//
+// An import is one commit if it has at most maxBatchItems changes and maxMetadata, so that readers never see half of a folder.
+// A larger one goes in steps, as does an archive.
 //
 // Each new file changes a random page of the index of digests, and a commit writes every changed page.
 // So that the writes for each file stay the same, a commit's items grow with the database: from
@@ -18,7 +22,7 @@ const (
 	maxBatchItems        = 16 * batchItems
 	// storedQueueLength is how many items wait while a commit is written, so that the workers go on meanwhile.
 	storedQueueLength = maxBatchItems / 8
-	// batchBytes bounds the content that becomes durable with a commit.
+	// batchBytes bounds the content that is not durable yet.
 	batchBytes = 256 << 20
 	// batchMetadata bounds the names and attributes of more than batchItems items, in bytes.
 	batchMetadata = 4 << 20
@@ -30,7 +34,8 @@ const (
 // nextCommit collects the items for an import's next commit.
 type nextCommit struct {
 	items             []*Item
-	content, metadata int64 // in bytes
+	staged, examined  int   // how many of the items are staged, and are known to be changes
+	content, metadata int64 // in bytes; content is that of the other items
 }
 
 func (p *nextCommit) add(item *Item) {
@@ -52,58 +57,108 @@ func (im *importer) isBatchFull(p *nextCommit) bool {
 	return p.metadata >= batchMetadata || int64(len(p.items)) >= min(im.lastEntity/entitiesPerBatchItem, maxBatchItems)
 }
 
-// commitBatches commits the items from the walk and the workers, many at a time. When the
-// caller cancels, items already received are still committed, so that the next import
-// has less to do.
-func (im *importer) commitBatches(ctx, caller context.Context) error {
-	var next nextCommit
-	last, stop := im.to.Outlast(caller)
-	defer stop()
-	for {
-		item, ok := <-im.stored
-		if ok {
-			next.add(item)
-		}
-		if !ok && caller.Err() != nil {
-			ctx = last
-		}
-		if !ok || item.endsBatch || im.isBatchFull(&next) {
-			if err := im.commitLast(ctx, next.items, !ok && caller.Err() == nil); err != nil {
-				return err
-			}
-			next = nextCommit{}
-		}
-		if !ok {
-			return caller.Err()
-		}
-	}
+// exceedsOneCommit reports whether the collected items are more than an import that is one commit may have.
+func (p *nextCommit) exceedsOneCommit() bool {
+	return len(p.items) > maxBatchItems || p.metadata > maxMetadata
 }
 
-// commitLast commits a batch. If it is the last one and the import has few removals,
-// they join the same commit.
-func (im *importer) commitLast(ctx context.Context, items []*Item, last bool) error {
-	// Saying that the import has finished costs no commit of its own if nothing else follows.
-	ends := last && len(im.late) == 0 && len(im.blocked) == 0 && len(im.postponed) == 0 && im.o.Message == ""
-	if ends {
-		im.recordExclusions()
+// commitBatches commits the items from the walk and the workers. When the caller cancels, those already received are still
+// staged or committed, so that the next import has less to do.
+func (im *importer) commitBatches(ctx, caller context.Context) (err error) {
+	var next nextCommit
+	defer func() { abandonContents(next.items) }() // after an error
+	last, stop := im.to.Outlast(caller)
+	defer stop()
+	im.lastCommit = im.o.Now()
+	for item := range im.stored {
+		if err := im.collect(last, &next, item); err != nil {
+			return err
+		}
 	}
-	if ends && !im.o.Delete {
-		im.to.Ending(im.failureCount())
+	switch {
+	case im.sendError == nil:
+		if err := im.collectDeferredLinks(ctx, &next); err != nil {
+			return err
+		}
+		if im.o.Delete && !im.isInSteps && len(im.gone) > 0 && len(next.items) > batchItems { // which makes room for the removals
+			if err := im.dropUnchanged(ctx, &next); err != nil {
+				return err
+			}
+		}
+		return im.commitLast(ctx, next.items)
+	case caller.Err() != nil && im.isInSteps:
+		err = im.commit(last, next.items, nil)
+	case caller.Err() != nil:
+		err = im.stage(last, &next)
 	}
-	if !last || !im.o.Delete || len(im.late) > 0 || len(im.gone) > batchItems {
+	return cmp.Or(err, im.sendError)
+}
+
+// collect adds an item to the next commit, and stages or commits what is due.
+func (im *importer) collect(ctx context.Context, next *nextCommit, item *Item) error {
+	next.add(item)
+	if !im.isInSteps && next.exceedsOneCommit() && (len(next.items) >= next.examined+batchItems || next.metadata > maxMetadata) {
+		if err := im.dropUnchanged(ctx, next); err != nil {
+			return err
+		}
+		im.isInSteps = next.exceedsOneCommit()
+	}
+	isOverdue := im.o.CommitInterval > 0 && im.o.Now().Sub(im.lastCommit) >= im.o.CommitInterval
+	if isOverdue || im.isInSteps && im.isBatchFull(next) {
+		items := next.items
+		*next, im.lastCommit = nextCommit{}, im.o.Now()
 		return im.commit(ctx, items, nil)
 	}
-	r := remover{importer: im, limit: batchItems}
-	if err := r.removeAll(ctx); err != nil {
+	if next.content >= batchBytes {
+		return im.stage(ctx, next)
+	}
+	return nil
+}
+
+// dropUnchanged takes from the next commit the items that the tree has already, and reports them. Without an index, a large
+// import with few changes has many of those.
+func (im *importer) dropUnchanged(ctx context.Context, next *nextCommit) error {
+	unexamined := next.items[next.examined:]
+	same, err := im.to.AreUnchanged(ctx, unexamined)
+	if err != nil {
 		return err
 	}
-	if len(r.batch) > batchItems {
-		return im.commit(ctx, items, nil)
+	var unchanged []*Item
+	changes := nextCommit{}
+	for i, item := range next.items {
+		if i >= next.examined && same[i-next.examined] {
+			unchanged = append(unchanged, item)
+			continue
+		}
+		if changes.add(item); i < next.staged {
+			changes.staged, changes.content = len(changes.items), 0
+		}
 	}
-	if im.gone = nil; ends {
+	changes.examined = len(changes.items)
+	*next = changes
+	return im.commit(ctx, unchanged, nil) // which makes no revision
+}
+
+// commitLast commits the last items. The removals join that commit if it has room for them.
+func (im *importer) commitLast(ctx context.Context, items []*Item) error {
+	var r *remover
+	if room := maxBatchItems - len(items); im.o.Delete && len(im.gone) <= room {
+		r = &remover{importer: im, limit: room + 1}
+		if err := r.removeAll(ctx); err != nil {
+			return err
+		}
+		if len(r.batch) <= room {
+			im.gone = nil
+		} else {
+			r = nil
+		}
+	}
+	// Saying that the import has finished costs no commit of its own if nothing else follows.
+	if len(im.gone) == 0 && len(im.blocked) == 0 && len(im.postponed) == 0 {
+		im.recordExclusions()
 		im.to.Ending(im.failureCount())
 	}
-	return im.commit(ctx, items, &r)
+	return im.commit(ctx, items, r)
 }
 
 // failureCount returns how many things have failed so far.
@@ -141,6 +196,7 @@ func (im *importer) commit(ctx context.Context, items []*Item, r *remover) error
 		if item.Err == nil {
 			im.addIndexEntry(entries, item)
 			im.rememberInode(item)
+			delete(im.staged, item.path)
 		}
 	}
 	if r != nil {

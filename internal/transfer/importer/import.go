@@ -53,8 +53,11 @@ type Options struct {
 	Preserve transfer.Preserve
 	// OptionalXattrs reports extended attributes that cannot be kept as skipped, not as failed.
 	OptionalXattrs bool
-	// Message, when not empty, describes the import.
-	Message string
+	// Missing has the names of the directories to make, one within the other, between the given directory and the import's own.
+	// There is then nothing to delete, and no index.
+	Missing []string
+	// CommitInterval, if positive, is how long files may wait for the import's one commit.
+	CommitInterval time.Duration
 	// Now is the clock used to decide whether a file has just changed.
 	Now func() time.Time
 }
@@ -64,6 +67,9 @@ type Options struct {
 func Import(ctx context.Context, to Target, from fs.FS, into int64, options Options) (*transfer.Report, error) {
 	im := newImporter(to, from, into, options)
 	im.local = localDirOf(from)
+	if len(options.Missing) > 0 {
+		im.o.Delete, im.o.DeleteExcluded, im.o.Index = false, false, ""
+	}
 	return im.runWithIndex(ctx)
 }
 
@@ -85,6 +91,7 @@ func newImporter(to Target, from fs.FS, into int64, options Options) *importer {
 		files:      make(chan *Item, 4*options.Workers),
 		stored:     make(chan *Item, storedQueueLength),
 		incomplete: make(map[string]bool), left: make(map[string]bool), inodes: make(map[inode]inodeContent),
+		staged: make(stagedFiles), stagedEarlier: make(stagedFiles),
 	}
 	im.o.Delete = im.o.Delete || im.o.DeleteExcluded
 	_, im.links = from.(fs.ReadLinkFS)
@@ -104,8 +111,15 @@ func (im *importer) runWithIndex(ctx context.Context) (*transfer.Report, error) 
 		err = im.openIndex()
 	}
 	if err == nil {
+		err = im.loadStaged(ctx)
+	}
+	if err == nil {
 		err = im.run(ctx)
 	}
+	if err == nil {
+		im.removeStaged()
+	}
+	im.to.Close(ctx, err != nil)
 	if closed := im.closeIndex(err == nil); err == nil {
 		err = closed
 	}
@@ -137,6 +151,12 @@ type importer struct {
 	owners    localfs.Owners
 	// lastEntity is the last revision that a commit told of. Entities draw from the same ids.
 	lastEntity int64
+	// sendError has ended the walk or a worker. It is set before stored is closed.
+	sendError  error
+	isInSteps  bool      // the import is too large for one commit
+	lastCommit time.Time // or when the import began
+	// Only the batcher uses staged. The workers read stagedEarlier, which an interrupted import has left.
+	staged, stagedEarlier stagedFiles
 	// parentMode is the ParentMode of what lies in the top directory.
 	parentMode uint32
 
@@ -162,15 +182,13 @@ func (im *importer) run(caller context.Context) error {
 	}
 	group.Go(func() error {
 		defer close(im.stored)
-		return senders.Wait()
+		im.sendError = senders.Wait()
+		return nil // the batcher returns it
 	})
 	group.Go(func() error { return im.commitBatches(ctx, caller) })
 	err := group.Wait()
 	for item := range im.stored { // drain items left by an error
 		abandonContents([]*Item{item})
-	}
-	if err == nil {
-		err = im.storeDeferredLinks(caller)
 	}
 	if err == nil && im.o.Delete {
 		err = im.removeVanished(caller)
@@ -179,10 +197,6 @@ func (im *importer) run(caller context.Context) error {
 		err = im.commitPostponedModTimes(caller)
 	}
 	im.recordExclusions()
-	if err == nil && im.o.Message != "" {
-		im.to.Ending(im.failureCount())
-		err = im.to.Say(caller, im.o.Message)
-	}
 	if err == nil {
 		err = im.to.Finish(caller, im.failureCount())
 	}

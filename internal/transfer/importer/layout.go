@@ -276,7 +276,7 @@ func (im *importer) commitPostponedModTimes(ctx context.Context) error {
 	}
 	for levels := im.postponed; len(levels) > 0; {
 		n := min(len(levels), batchItems)
-		if n == len(levels) && im.o.Message == "" {
+		if n == len(levels) {
 			im.to.Ending(im.failureCount())
 		}
 		if err := im.commit(ctx, levels[:n], nil); err != nil {

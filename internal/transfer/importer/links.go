@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -8,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/internal/transfer"
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
@@ -113,7 +115,8 @@ func (im *importer) countIfLeadsOut(path, target string) {
 	}
 }
 
-// checkHasContent refuses the first import of local directories that have only links which lead out of them.
+// checkHasContent refuses an import of local directories that have only links which lead out of them, if it is the first, or if
+// such a link would replace a file.
 func (im *importer) checkHasContent(ctx context.Context) error {
 	if im.o.FollowLinks || im.o.AllowsOnlyLinks || im.o.Only != nil {
 		return nil
@@ -123,10 +126,14 @@ func (im *importer) checkHasContent(ctx context.Context) error {
 		sources = im.sources.given
 	}
 	for _, source := range sources {
-		if source.Local == "" || source.isFile || !hasOnlyOutsideLinks(ctx, source.Local) {
+		if source.Local == "" || source.isFile {
 			return nil
 		}
-		if isNew, err := im.isNewDestination(ctx, source.TreePath); err != nil || !isNew {
+		links := onlyOutsideLinks(ctx, source.Local)
+		if len(links) == 0 {
+			return nil
+		}
+		if lacks, err := im.wouldLackContent(ctx, source.TreePath, links); err != nil || !lacks {
 			return err
 		}
 	}
@@ -136,10 +143,11 @@ func (im *importer) checkHasContent(ctx context.Context) error {
 	return errOnlyLinks
 }
 
-// hasOnlyOutsideLinks reports whether a local directory has links that lead out of it, and otherwise only directories.
-func hasOnlyOutsideLinks(ctx context.Context, dir string) bool {
+// onlyOutsideLinks returns the relative paths of the links that lead out of a local directory, if that has nothing else but
+// directories.
+func onlyOutsideLinks(ctx context.Context, dir string) (links []string) {
 	const entriesAtOnce = 16 // the first entry usually decides, however large its directory is
-	hasLink, pending := false, []string{"."}
+	pending := []string{"."}
 	visit := func(rest string) (mayGoOn bool) {
 		f, err := os.Open(filepath.Join(dir, rest))
 		if err != nil {
@@ -160,34 +168,50 @@ func hasOnlyOutsideLinks(ctx context.Context, dir string) bool {
 				if target, err := os.Readlink(filepath.Join(dir, path)); err != nil || !leadsOut(dir, path, target) {
 					return false
 				}
-				hasLink = true
+				links = append(links, filepath.ToSlash(path))
 			}
 		}
 		return false
 	}
 	for i := 0; i < len(pending); i++ {
 		if !visit(pending[i]) {
-			return false
+			return nil
 		}
 	}
-	return hasLink
+	return links
 }
 
-// isNewDestination reports whether the tree has nothing beneath a path from the import's directory.
-func (im *importer) isNewDestination(ctx context.Context, path string) (bool, error) {
-	directory := im.into
-	for name := range strings.SplitSeq(path, "/") {
-		if name == "." {
-			continue
-		}
-		child, exists, err := im.to.Child(ctx, directory, name)
-		if err != nil || !exists || child.File {
-			return !exists, err
-		}
-		directory = child.Entity
+// wouldLackContent reports whether the tree has nothing beneath a path from the import's directory, or has a file in the place
+// of one of the links.
+func (im *importer) wouldLackContent(ctx context.Context, path string, links []string) (bool, error) {
+	if len(im.o.Missing) > 0 {
+		return true, nil
 	}
-	for _, err := range im.to.Children(ctx, directory) {
+	top, exists, err := im.nodeAt(ctx, im.into, path)
+	if err != nil || !exists || top.File {
+		return !exists, err
+	}
+	for _, link := range links {
+		node, _, errNode := im.nodeAt(ctx, top.Entity, link)
+		text, errText := im.to.Attributes(ctx, node.Entity)
+		stored, _ := attributes.Decode(text) // attributes of an unknown form are no link's
+		if err := cmp.Or(errNode, errText); err != nil || node.File && stored.Type != attributes.Symlink {
+			return true, err
+		}
+	}
+	for _, err := range im.to.Children(ctx, top.Entity) {
 		return false, err
 	}
 	return true, nil
+}
+
+// nodeAt returns the tree's node at a path from a directory, and whether there is one.
+func (im *importer) nodeAt(ctx context.Context, directory int64, path string) (node Child, exists bool, err error) {
+	node, exists = Child{Entity: directory}, true
+	for name := range strings.SplitSeq(path, "/") {
+		if name != "." && exists && err == nil {
+			node, exists, err = im.to.Child(ctx, node.Entity, name)
+		}
+	}
+	return node, exists, err
 }

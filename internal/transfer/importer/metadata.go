@@ -140,6 +140,10 @@ func (im *importer) setParentMode(ctx context.Context, mode fs.FileMode) error {
 	if mode == 0 {
 		return nil
 	}
+	if len(im.o.Missing) > 0 {
+		im.parentMode = uint32(mode)
+		return nil
+	}
 	text, err := im.to.Attributes(ctx, im.into)
 	if target, _ := attributes.Decode(text); !target.HasMode { // attributes of an unknown form have no mode
 		im.parentMode = uint32(mode)

@@ -146,3 +146,7 @@ func (*swapTarget) Ending(int64) {}
 func (*swapTarget) Outlast(ctx context.Context) (context.Context, func()) { return ctx, func() {} }
 
 func (*swapTarget) Finish(context.Context, int64) error { return nil }
+
+func (*swapTarget) IsDestination(*Directory) {}
+
+func (*swapTarget) Close(context.Context, bool) {}

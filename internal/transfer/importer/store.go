@@ -93,7 +93,9 @@ func (im *importer) storeFile(ctx context.Context, item *Item) (content Content,
 			im.setMetadata(item, f)
 		}
 	}()
+	keepsCTime := item.stat.KeepsCTime // which only the listing has found out
 	item.stat, item.looked = localfs.StatOf(before), im.o.Now()
+	item.stat.KeepsCTime = keepsCTime
 	if content, later := im.knownContent(item); later {
 		return nil, errLater
 	} else if content != nil {
@@ -242,7 +244,7 @@ type inodeContent struct {
 // remembered.
 const minDeferredLinkSize = 1 << 20
 
-// rememberInode notes the content of a file with several names, once it is committed.
+// rememberInode notes the content of a file with several names, once it is staged or committed.
 func (im *importer) rememberInode(item *Item) {
 	content, ok := item.Content.(interface{ Digest() digest.Digest })
 	if !ok || !item.stat.Linked() || item.looked.Sub(time.Unix(0, item.stat.CTime)) < localfs.Granularity {
@@ -253,12 +255,12 @@ func (im *importer) rememberInode(item *Item) {
 	im.inodes[inode{item.stat.Device, item.stat.Inode}] = inodeContent{true, content.Digest(), item.stat.Size, item.stat.CTime, item.holes}
 }
 
-// knownContent returns the content of a file that was stored under another of its names
+// knownContent returns the content of a file that was staged, or stored under another of its names,
 // and did not change since, or says to come back later: it is still being stored.
 func (im *importer) knownContent(item *Item) (content Content, later bool) {
 	s := &item.stat
-	if !s.Linked() || im.o.DryRun {
-		return nil, false
+	if content = im.stagedContent(item); content != nil || !s.Linked() || im.o.DryRun {
+		return content, false
 	}
 	im.linking.Lock()
 	defer im.linking.Unlock()
@@ -284,22 +286,20 @@ func (im *importer) deferHardLink(item *Item) {
 	im.late = append(im.late, item)
 }
 
-// storeDeferredLinks stores the hard links that were deferred, when everything else is committed.
-func (im *importer) storeDeferredLinks(ctx context.Context) error {
-	for i := 0; i < len(im.late); i += batchItems {
-		items := im.late[i:min(len(im.late), i+batchItems)]
-		stored := items[:0:0]
-		for _, item := range items {
-			ok, err := im.tryStoreItem(ctx, item)
-			if err != nil {
-				abandonContents(stored)
-				return err
-			}
-			if ok {
-				stored = append(stored, item)
-			}
+// collectDeferredLinks stores the hard links that were deferred, once everything else is stored.
+func (im *importer) collectDeferredLinks(ctx context.Context, next *nextCommit) error {
+	if len(im.late) == 0 {
+		return nil
+	}
+	if err := im.stage(ctx, next); err != nil {
+		return err
+	}
+	for _, item := range im.late {
+		ok, err := im.tryStoreItem(ctx, item)
+		if err == nil && ok {
+			err = im.collect(ctx, next, item)
 		}
-		if err := im.commit(ctx, stored, nil); err != nil {
+		if err != nil {
 			return err
 		}
 	}

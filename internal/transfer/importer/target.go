@@ -16,7 +16,7 @@ import (
 )
 
 // Target is the database that an import fills. Its methods may be called
-// concurrently, but Commit and Remove are called by one goroutine.
+// concurrently, but those that write are called by one goroutine.
 type Target interface {
 	// State returns the state of the database at a revision, or the present one
 	// when that is negative.
@@ -45,6 +45,17 @@ type Target interface {
 	// beneath the import's directory: a new file with the content of such a file is
 	// moved from there, rather than made. Afterward, nodes are removed as by Remove.
 	Commit(ctx context.Context, items []*Item, gone func(path string) bool, nodes []Gone) error
+	// Stage makes the items' content durable, and keeps it from being forgotten until Close. It changes nothing in the tree.
+	Stage(ctx context.Context, items []*Item) error
+	// StageAgain reports which of the payloads the database has, and keeps those as Stage does.
+	StageAgain(ctx context.Context, payloads []digest.Digest) ([]bool, error)
+	// AreUnchanged reports for each item whether a Commit would change nothing. Such items may then be committed before their
+	// directory.
+	AreUnchanged(ctx context.Context, items []*Item) ([]bool, error)
+	// IsDestination says that a directory is one that the import goes into.
+	IsDestination(*Directory)
+	// Close is called last.
+	Close(ctx context.Context, hasFailed bool)
 	// Outlast returns the context for a Commit that is made even if ctx ends. It ends only if that
 	// might then wait for ever. The caller calls stop after the Commit.
 	Outlast(ctx context.Context) (_ context.Context, stop func())
@@ -63,8 +74,6 @@ type Target interface {
 	Ending(failed int64)
 	// Finish is called when the import has done all that it could.
 	Finish(ctx context.Context, failed int64) error
-	// Say writes a message about the import, in a commit of its own.
-	Say(ctx context.Context, message string) error
 	// Owns reports whether a file is the database itself, or one of the side files that
 	// exist while it is open.
 	Owns(info fs.FileInfo) bool
@@ -139,16 +148,15 @@ type Item struct {
 	Blocked          int64
 	Err              error
 
-	path      string // its path in the source
-	stat      localfs.Stat
-	holes     bool      // the file had holes
-	late      bool      // the item waited for another hard link to the same file
-	looked    time.Time // when the stat was taken
-	inTheWay  int64     // the entity of the directory that blocked the item
-	again     bool      // the item was blocked before, and is not retried again
-	given     bool      // the item is a source's own directory, or one above it
-	endsBatch bool      // the item is committed without waiting for more
-	aside     bool      // not a separate file, and not reported
+	path     string // its path in the source
+	stat     localfs.Stat
+	holes    bool      // the file had holes
+	late     bool      // the item waited for another hard link to the same file
+	looked   time.Time // when the stat was taken
+	inTheWay int64     // the entity of the directory that blocked the item
+	again    bool      // the item was blocked before, and is not retried again
+	given    bool      // the item is a source's own directory, or one above it
+	aside    bool      // not a separate file, and not reported
 }
 
 // Directory is a directory of the tree. Only Commit uses it: the walk does not
@@ -158,6 +166,8 @@ type Directory struct {
 	Failed bool // the directory could not be made, so nothing can be put into it
 	// Unreal says that the directory is only planned, by an import that changes nothing.
 	Unreal bool
+	// IsPlanned says that AreUnchanged has found no such directory, and that its Commit is still to come.
+	IsPlanned bool
 }
 
 // An import works with local names throughout. localTarget converts them on their way into the database and out of
@@ -191,6 +201,12 @@ func (t localTarget) Commit(ctx context.Context, items []*Item, gone func(string
 		return t.Target.Commit(ctx, items, nil, nodes)
 	}
 	return t.Target.Commit(ctx, items, func(path string) bool { return gone(localname.Unescape(path)) }, nodes)
+}
+
+func (t localTarget) AreUnchanged(ctx context.Context, items []*Item) ([]bool, error) {
+	convertNames(items, nil, localname.Escape)
+	defer convertNames(items, nil, localname.Unescape)
+	return t.Target.AreUnchanged(ctx, items)
 }
 
 func (t localTarget) Remove(ctx context.Context, nodes []Gone) error {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/base/localname"
 	"github.com/stardustdb/stardust/internal/transfer"
 	"github.com/stardustdb/stardust/internal/transfer/fileindex"
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
@@ -43,6 +44,16 @@ func (im *importer) walk(ctx context.Context) error {
 	}
 	top := pendingDirectory{path: ".", dir: &Directory{Entity: im.into}, entity: im.into, exists: true, hasIndexes: im.isIndexDir(".")}
 	top.partial = im.sources.isOutside(".")
+	for _, name := range im.o.Missing {
+		item := &Item{Parent: top.dir, Name: localname.Unescape(name), Made: new(Directory), path: ".", given: true, aside: true}
+		if err := send(ctx, im.stored, item); err != nil {
+			return err
+		}
+		top.dir, top.exists, top.fresh = item.Made, false, true
+	}
+	if !top.partial {
+		im.to.IsDestination(top.dir)
+	}
 	if im.o.OneDevice {
 		if info, err := im.lstat("."); err == nil {
 			top.device = localfs.StatOf(info).Device
@@ -168,6 +179,9 @@ func (im *importer) dispatch(ctx context.Context, in *pendingDirectory, k *known
 		im.skip(item.path, errors.New("is left over from an interrupted export or get, and is not imported"))
 		return nil, nil
 	case mode.IsRegular(), mode.Type() == fs.ModeSymlink && im.links:
+		if p != nil && p.source != nil && in.partial {
+			im.to.IsDestination(in.dir)
+		}
 		if k.isUnchanged(e) {
 			im.Update(func(r *transfer.Report) { r.Bytes += e.stat.Size; r.Files++; r.Unchanged++ })
 			return nil, nil
@@ -204,6 +218,9 @@ func (im *importer) dispatchDirectory(ctx context.Context, in *pendingDirectory,
 	if err := im.sendDirectory(ctx, k, item, below); err != nil {
 		return nil, err
 	}
+	if p != nil && p.source != nil {
+		im.to.IsDestination(below.dir)
+	}
 	if mountPoint && p == nil {
 		im.Exclude()
 		im.markUnvisited(item.path)
@@ -229,8 +246,6 @@ func (im *importer) sendDirectory(ctx context.Context, k *knownDirectory, item *
 			return err
 		}
 	}
-	// A new destination has a revision of its own, as it has when it is made before the import.
-	item.endsBatch = item.given && below.fresh && !below.partial && len(im.sources.given) == 1
 	item.Made = new(Directory)
 	im.setDirectoryMetadata(item)
 	below.dir = item.Made

@@ -3,6 +3,7 @@ package files
 import (
 	"context"
 	"errors"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -18,6 +19,7 @@ const cpAdvice = "cp works within the database; put stores local files, and get 
 
 func newCpCommand(e *cli.Env) *cobra.Command {
 	var at cli.RevisionFlag
+	var exact bool
 	cmd := &cobra.Command{
 		Use:   "cp FILE SOURCE... DEST",
 		Short: "Copy files and directories within the database",
@@ -26,10 +28,17 @@ it. If DEST is a directory or ends in a slash, or if there are several sources, 
 are copied into it under their own names.
 
 No content is read or stored, so a copy is fast and needs no space for content. An
-existing file gets a new version, and an existing directory keeps its other entries.`,
+existing file gets a new version, and an existing directory keeps its other entries.
+
+With --exact, DEST itself becomes equal to the one SOURCE, and loses what that lacks.
+The history keeps its earlier state.`,
 		Example: `  stardust cp notes.stardust essays essays-2026
-  stardust cp notes.stardust todo.txt old-todo.txt --at yesterday`,
+  stardust cp notes.stardust todo.txt old-todo.txt --at yesterday
+  stardust cp models.stardust runs/7/checkpoint-900 prod --exact`,
 		Args: func(cmd *cobra.Command, args []string) error {
+			if exact && len(args) > 3 {
+				return ui.Usagef("--exact takes one SOURCE")
+			}
 			err := cli.RequireArguments(3, -1)(cmd, args)
 			if err != nil {
 				return ui.Usagef("%w; %s", err, cpAdvice)
@@ -39,17 +48,18 @@ existing file gets a new version, and an existing directory keeps its other entr
 		GroupID: cli.GroupChange,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			err := cli.WriteAsOneRun(cmd.Context(), e, args[0], false, core.RunOptions{Command: "cp"}, func(ctx context.Context, s *open.Session) error {
-				return runCp(ctx, e, s, &at, args[1:len(args)-1], args[len(args)-1])
+				return runCp(ctx, e, s, &at, args[1:len(args)-1], args[len(args)-1], exact)
 			})
 			return ui.Stopped(cmd.Context(), err, "what was copied so far is kept")
 		},
 		ValidArgsFunction: cli.Complete(e, cli.CompleteFile, cli.CompletePath),
 	}
 	cmd.Flags().Var(&at, "at", "copy from this revision, tag or time (see stardust log)")
+	cmd.Flags().BoolVar(&exact, "exact", false, "make DEST equal to SOURCE, and remove from it what SOURCE lacks")
 	return cmd
 }
 
-func runCp(ctx context.Context, e *cli.Env, s *open.Session, at *cli.RevisionFlag, sources []string, to string) error {
+func runCp(ctx context.Context, e *cli.Env, s *open.Session, at *cli.RevisionFlag, sources []string, to string, exact bool) error {
 	then, err := at.ForPaths(sources...).View(s.DB, &e.Terminal)
 	if err != nil {
 		return err
@@ -61,7 +71,12 @@ func runCp(ctx context.Context, e *cli.Env, s *open.Session, at *cli.RevisionFla
 	}
 	pairs := make([]history.Pair, len(sources))
 	for i, source := range sources { // a mistake in any source is found before the first is copied
-		pairs[i], err = resolveCopyPair(from, cli.CleanPath(source), d, at.IsSet)
+		pairs[i], err = resolveCopyPair(from, cli.CleanPath(source), func(name string) string {
+			if exact && !strings.HasSuffix(to, "/") {
+				return cli.CleanPath(to)
+			}
+			return d.PathFor(name)
+		}, at.IsSet)
 		if err != nil {
 			return err
 		}
@@ -71,7 +86,7 @@ func runCp(ctx context.Context, e *cli.Env, s *open.Session, at *cli.RevisionFla
 	}
 	var incomplete []error
 	for _, pair := range pairs {
-		report, err := history.Copy(ctx, s.DB, from.Tree, pair.From, pair.To, &history.CopyOptions{Merge: true})
+		report, err := history.Copy(ctx, s.DB, from.Tree, pair.From, pair.To, &history.CopyOptions{Merge: true, Exact: exact})
 		if _, hasFinished := errors.AsType[*history.IncompleteError](err); err != nil && !hasFinished {
 			return ui.About(cli.AbsolutePath(pair.From), err)
 		}
@@ -84,9 +99,9 @@ func runCp(ctx context.Context, e *cli.Env, s *open.Session, at *cli.RevisionFla
 }
 
 // resolveCopyPair checks that a source exists, and returns it with the path of its copy.
-func resolveCopyPair(from *open.Session, source string, d cli.Destination, isFromPast bool) (history.Pair, error) {
+func resolveCopyPair(from *open.Session, source string, pathFor func(name string) string, isFromPast bool) (history.Pair, error) {
 	r, err := cli.ResolvePath(from, source)
-	pair := history.Pair{From: source, To: d.PathFor(r.Name)}
+	pair := history.Pair{From: source, To: pathFor(r.Name)}
 	if err == nil && pair.From == cli.CleanPath(pair.To) && !isFromPast {
 		err = ui.About(cli.AbsolutePath(source), errors.New("would be copied onto itself"))
 	}

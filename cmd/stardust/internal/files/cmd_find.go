@@ -7,7 +7,6 @@ import (
 	"errors"
 	"math"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -164,38 +163,18 @@ func printMatch(e *cli.Env, l *nodePrinter, match *stardust.Match) (err error) {
 // findDeleted counts the matching paths that the history has and the tree does not. Without --count, it prints their
 // last versions.
 func findDeleted(ctx context.Context, e *cli.Env, s *open.Session, path string, c *findConditions, l *nodePrinter) (count int64, _ error) {
-	query, err := nodes.ParseQuery(&c.options)
-	if err != nil {
-		return 0, err
-	}
 	warnOfMisreading(e, s.Tree.WithContext(ctx), c.options.Where)
-	for gone, err := range history.Deleted(s.Tree.WithContext(ctx), path) {
-		if err != nil {
-			return 0, err
-		}
-		treeOf := sync.OnceValues(func() (stardust.Tree, error) {
-			view, err := s.DB.KeptFrom(gone.Since)
-			if err != nil {
-				return stardust.Tree{}, err
-			}
-			return view.Tree().WithContext(ctx), nil
-		})
-		matches, err := query.Matches(path, gone.Path, &gone.Record, treeOf)
-		if err != nil {
-			return 0, err
-		}
-		if matches {
-			count++
-		}
-		if !matches || c.count {
-			continue
-		}
-		l.tree, err = treeOf()
-		if err == nil {
+	options := c.options
+	if c.count {
+		options.Limit = 0
+	}
+	for gone, err := range history.FindDeleted(s.Tree.WithContext(ctx), path, nil, &options) {
+		if count++; err == nil && !c.count {
+			l.tree = gone.Snapshot.Tree().WithContext(ctx)
 			err = l.print(e, gone.Path, cli.AbsolutePath(gone.Path), gone.Record)
 		}
-		if err != nil || count == int64(c.options.Limit) {
-			return count, err
+		if err != nil {
+			return 0, err
 		}
 	}
 	return count, nil

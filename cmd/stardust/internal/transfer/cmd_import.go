@@ -43,6 +43,7 @@ type importFlags struct {
 	dryRun      bool
 	readAll     bool
 	message     string
+	attributes  attributesFlag
 	tag         string
 	job         jobFlags
 	preserve    preserveSelection
@@ -75,6 +76,9 @@ are not reread unless --read-all is given. Symbolic links are stored as links, e
 with --follow-links. Special files are skipped and reported. Failures are reported and do
 not stop the import. To resume an interrupted import, run it again.
 
+Up to 16,384 changes are one commit, so readers never see half of a folder. A larger
+import commits in steps, and one that takes long commits once an hour.
+
 --delete makes PATH match DIR exactly: missing files are removed, renamed files are
 moved, and the old state stays in the history. Patterns use gitignore syntax. The
 last match wins, so --include can override an earlier exclusion. With --into, a
@@ -103,6 +107,9 @@ other extended attributes, such as access lists).`,
 					return ui.Usagef("--time %s: %w", ui.Quote(when), err)
 				}
 			}
+			if err := im.attributes.parse(e); err != nil {
+				return err
+			}
 			if !cmd.Flags().Changed("into") {
 				if err := im.checkSecondSource(cmd.Context(), e, args[0], args[1], cli.OptionalArgument(args, 2)); err != nil {
 					return err
@@ -122,6 +129,7 @@ other extended attributes, such as access lists).`,
 	flags.BoolVar(&im.excluded, "delete-excluded", false, "like --delete, but also remove excluded files from PATH")
 	flags.BoolVarP(&im.dryRun, "dry-run", "n", false, "print what would change without changing anything")
 	flags.StringVarP(&im.message, "message", "m", "", "message for the import's revision in the history")
+	im.attributes.add(cmd, "set these attributes on PATH in the same commit")
 	flags.StringVar(&im.tag, "tag", "", "tag the import's revision with this name, if nothing failed")
 	flags.BoolVar(&im.readAll, "read-all", false, "also read files that seem unchanged")
 	flags.StringVar(&under, "into", "", "import several files and directories, each to its own path below this `PATH`")
@@ -308,7 +316,8 @@ func (im *importFlags) options(e *cli.Env) *stardust.ImportOptions {
 		Workers: im.workers, Delete: im.delete, DeleteExcluded: im.excluded, SkipCaches: im.skipCaches, OneFileSystem: im.oneDevice,
 		FollowLinks: im.followLinks, ReadAll: im.readAll, DryRun: im.dryRun, IndexDir: e.IndexDir,
 		Host: im.job.host, Series: im.job.series, Time: im.time, Guards: im.guards(e, im.file),
-		Preserve: im.preserve.Preserve, OptionalXattrs: !im.preserve.given, Message: im.message,
+		Preserve: im.preserve.Preserve, OptionalXattrs: !im.preserve.given, Message: im.message, Attributes: im.attributes.document,
+		CommitInterval: time.Hour,
 	}
 }
 

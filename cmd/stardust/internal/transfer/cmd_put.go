@@ -41,8 +41,7 @@ type putFlags struct {
 	symlinks bool // symbolic links are stored, not followed
 	command  bool // what follows "--" is a command; its output is stored
 
-	attributesText []string
-	attributes     *stardust.Document // nil without --attributes
+	attributes attributesFlag
 }
 
 func newPutCommand(e *cli.Env) *cobra.Command {
@@ -73,9 +72,9 @@ closed too. To store an empty file, redirect with </dev/null.`,
 		Args:    cli.RequireArguments(2, -1),
 		GroupID: cli.GroupTransfer,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			err := p.parseAttributes(e)
+			err := p.attributes.parse(e)
 			if err != nil {
-				return ui.Usagef("--attributes: %s", ui.Explain(err))
+				return err
 			}
 			if p.command {
 				if cmd.ArgsLenAtDash() != 2 || len(args) < 3 {
@@ -94,20 +93,31 @@ closed too. To store an empty file, redirect with </dev/null.`,
 	cmd.Flags().BoolVar(&p.keep, "keep", false, "refuse to replace an existing file")
 	cmd.Flags().BoolVar(&p.command, "from-command", false, "store the output of the command after --, unless it fails")
 	cmd.Flags().BoolVar(&p.symlinks, "no-dereference", false, "store symbolic links as links instead of following them")
-	cmd.Flags().StringArrayVar(&p.attributesText, "attributes", nil, "set these attributes in the same commit, as NAME=VALUE pairs or an object in JSON or DUST (see stardust patch); may be repeated")
+	p.attributes.add(cmd, "set these attributes in the same commit")
 	addPreserveFlag(cmd, &p.preserve, "store")
 	p.job.addFlags(cmd)
 	cli.AddJSONFlag(cmd, &p.json)
 	return cmd
 }
 
-// parseAttributes sets p.attributes from the flag.
-func (p *putFlags) parseAttributes(e *cli.Env) (err error) {
-	if strings.Join(p.attributesText, "") == "" {
+// attributesFlag is the flag --attributes.
+type attributesFlag struct {
+	texts    []string
+	document *stardust.Document // nil without the flag
+}
+
+func (a *attributesFlag) add(cmd *cobra.Command, usage string) {
+	cmd.Flags().StringArrayVar(&a.texts, "attributes", nil, usage+", as NAME=VALUE pairs or an object in JSON or DUST (see stardust patch); may be repeated")
+}
+
+func (a *attributesFlag) parse(e *cli.Env) (err error) {
+	if strings.Join(a.texts, "") == "" {
 		return nil
 	}
-	p.attributes, err = cli.ParseAttributes(e, p.attributesText...)
-	return err
+	if a.document, err = cli.ParseAttributes(e, a.texts...); err != nil {
+		return ui.Usagef("--attributes: %s", ui.Explain(err))
+	}
+	return nil
 }
 
 func (p *putFlags) run(ctx context.Context, e *cli.Env, file string, locals []string, to string) error {
@@ -288,9 +298,9 @@ func (p *putFlags) metadataOf(local string) (*attributes.File, error) {
 // options returns the options that keep a file's metadata, which may be nil.
 func (p *putFlags) options(f *attributes.File) *stardust.PutOptions {
 	if f == nil {
-		return &stardust.PutOptions{New: p.keep, Attributes: p.attributes}
+		return &stardust.PutOptions{New: p.keep, Attributes: p.attributes.document}
 	}
-	o := &stardust.PutOptions{New: p.keep, Attributes: p.attributes, File: &stardust.FileAttributes{
+	o := &stardust.PutOptions{New: p.keep, Attributes: p.attributes.document, File: &stardust.FileAttributes{
 		HasMode: f.HasMode, Mode: f.FileMode(), ModTime: f.MTime, Symlink: f.Type == attributes.Symlink,
 		Owner: (*stardust.FileOwner)(f.Owner), Xattrs: f.Xattrs, Sparse: f.Sparse,
 	}}

@@ -1,0 +1,79 @@
+package tree
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/stardustdb/stardust/internal/db/retain"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
+)
+
+// A commit that removes the directory of an import records that, in an annotation with this prefix and the path's key. Its value
+// is the id of the last run into that directory. Retention then lets that run expire, if it was the only one.
+const removedPrefix = "stardust/removed/"
+
+// RemovalAnnotations returns the annotations for a commit with some facts, by name. The view is of the state before it.
+func RemovalAnnotations(v *catalog.View, facts []catalog.Fact) (annotations map[string][]byte, _ error) {
+	paths := map[int64]string{catalog.Root: ""}
+	for i := range facts {
+		if !catalog.BeginsDirectoryRemoval(facts[i:]) {
+			continue
+		}
+		path, err := rememberedPath(v, facts[i].Entity, paths)
+		if err != nil {
+			return nil, err
+		}
+		key := string(retain.PathKey(path))
+		last, err := v.Annotation(runPrefix + key)
+		if err != nil {
+			return nil, err
+		}
+		if last.Value == nil {
+			continue
+		}
+		if run, bad := ParseRunInfo(last.Value); bad == nil {
+			if annotations == nil {
+				annotations = make(map[string][]byte)
+			}
+			annotations[removedPrefix+key] = []byte(`"` + run.ID + `"`)
+		}
+	}
+	return annotations, nil
+}
+
+// rememberedPath returns the path of a node, and adds it to paths. A removed tree costs one lookup for each directory.
+func rememberedPath(v *catalog.View, entity int64, paths map[int64]string) (string, error) {
+	n, err := Node(v, entity)
+	if err != nil {
+		return "", err
+	}
+	above, isKnown := paths[n.Parent]
+	if !isKnown {
+		names, err := Path(v, n.Parent)
+		if err != nil {
+			return "", err
+		}
+		above = "/" + strings.Join(names, "/")
+	}
+	paths[entity] = above + "/" + n.Name
+	return paths[entity], nil
+}
+
+// RemovedDestinations returns those of a run's destinations that were removed after it, and are missing in the view. So an undo
+// of the removal takes effect at once.
+func RemovedDestinations(v *catalog.View, run *retain.Run) (removed []string, err error) {
+	removed = slices.DeleteFunc(slices.Clone(run.Destinations), func(path string) bool {
+		mark, errMark := v.Annotation(removedPrefix + string(retain.PathKey(path)))
+		if err = cmp.Or(err, errMark); string(mark.Value) != `"`+run.ID+`"` {
+			return true
+		}
+		names, _ := SplitPath(path) // a stored path is valid
+		_, errAt := At(v, path, names)
+		if !Refused(errAt) {
+			err = cmp.Or(err, errAt)
+		}
+		return !Refused(errAt)
+	})
+	return removed, err
+}
