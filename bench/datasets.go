@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/stardustdb/stardust/internal/testing/slatenode"
@@ -40,6 +41,7 @@ func datasetJobs() []datasetJob {
 // distantBucket delays and counts the requests to a server.
 type distantBucket struct {
 	proxy *countingProxy
+	line  atomic.Pointer[line] // nil for no limit on bandwidth
 	mu    sync.Mutex
 	trips int // the longest chain of finished requests of which each began after the last had ended
 }
@@ -52,6 +54,9 @@ func (d *distantBucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	d.mu.Lock()
 	d.trips = max(d.trips, depth) // before the answer, which lets the client send its next request
 	d.mu.Unlock()
+	if l := d.line.Load(); l != nil {
+		w, r.Body = l.limit(w, r.Body)
+	}
 	d.proxy.ServeHTTP(w, r)
 }
 
@@ -64,16 +69,18 @@ func (d *distantBucket) taken() string {
 	return fmt.Sprintf("%d, %d, %.1f", traffic.requests, trips, float64(traffic.bytes)/1e6)
 }
 
-// datasetsRun is one run of the case datasets.
+// datasetsRun is one run of a case whose jobs are in Python.
 type datasetsRun struct {
 	b        *bench
 	bucket   *distantBucket
 	endpoint string
 	root     string // of the project
+	script   string
+	input    string // what the script is to store, if it has a choice
 }
 
-// datasets compares a database in a bucket with s3fs, icechunk and DVC, from Python.
-func datasets(b *bench) error {
+// withDistantBucket calls run once the bucket and the library are ready for a script's jobs.
+func withDistantBucket(b *bench, script string, run func(*datasetsRun) error) error {
 	if _, absent := os.Stat(datasetsPython); errors.Is(absent, os.ErrNotExist) {
 		b.lacks("icechunk")
 		return nil
@@ -83,7 +90,7 @@ func datasets(b *bench) error {
 		return err
 	}
 	defer server.stop()
-	r := &datasetsRun{b: b, bucket: &distantBucket{proxy: newCountingProxy(server.endpoint)}}
+	r := &datasetsRun{b: b, script: script, bucket: &distantBucket{proxy: newCountingProxy(server.endpoint)}}
 	endpoint, stop, err := b.serve(serveHTTP(r.bucket))
 	if err != nil {
 		return err
@@ -96,16 +103,28 @@ func datasets(b *bench) error {
 	if err := b.program("make", "-C", r.root, "shared", "BUILD="+b.dir, "SONAME=libstardust.so").work(); err != nil {
 		return err
 	}
-	tools := []string{"Stardust", "s3fs", "icechunk", "DVC"}
+	return run(r)
+}
+
+// datasets compares a database in a bucket with s3fs, icechunk and DVC, from Python.
+func datasets(b *bench) error {
+	return withDistantBucket(b, "datasets.py", func(r *datasetsRun) error {
+		tools := []string{"Stardust", "s3fs", "icechunk", "DVC"}
+		b.figures.begin(append([]string{"ms (requests, round trips, MB)"}, tools...)...)
+		return r.measureAll(tools, "sample", datasetJobs())
+	})
+}
+
+// measureAll has each tool publish its data, and warm the machine "reader" with one job. It then adds the rows of some jobs.
+func (r *datasetsRun) measureAll(tools []string, warming string, jobs []datasetJob) error {
 	for _, tool := range tools {
-		for _, job := range []datasetJob{{op: "publish", machine: "writer"}, {op: "sample", machine: "reader"}} {
+		for _, job := range []datasetJob{{op: "publish", machine: "writer"}, {op: warming, machine: "reader"}} {
 			if _, err := r.step(tool, job, new(string)).run(); err != nil {
 				return err
 			}
 		}
 	}
-	b.figures.begin(append([]string{"ms (requests, round trips, MB)"}, tools...)...)
-	for _, job := range datasetJobs() {
+	for _, job := range jobs {
 		if err := r.measure(tools, job); err != nil {
 			return err
 		}
@@ -140,7 +159,7 @@ func (r *datasetsRun) measure(tools []string, job datasetJob) error {
 // step returns a run of a job in a new process, whose imports are not timed. It describes the job's requests in counts.
 func (r *datasetsRun) step(tool string, job datasetJob, counts *string) step {
 	var worker *slatenode.Worker
-	home := filepath.Join(r.b.dir, tool, cmp.Or(job.machine, "new"))
+	home := filepath.Join(r.b.dir, tool+r.input, cmp.Or(job.machine, "new"))
 	do := func(op string) error {
 		_, err := worker.Do(op, slatenode.Args{"job": job.op})
 		return err
@@ -159,7 +178,7 @@ func (r *datasetsRun) step(tool string, job datasetJob, counts *string) step {
 			*counts = r.bucket.taken()
 			err := do("check")
 			worker.Stop()
-			return errors.Join(err, os.RemoveAll(filepath.Join(r.b.dir, tool, "new")))
+			return errors.Join(err, os.RemoveAll(filepath.Join(r.b.dir, tool+r.input, "new")))
 		},
 	}
 }
@@ -169,11 +188,11 @@ func (r *datasetsRun) startWorker(tool, home string) (*slatenode.Worker, error) 
 		return nil, err
 	}
 	return slatenode.Start(r.b.ctx, &slatenode.Options{
-		Command: []string{filepath.Join(r.root, datasetsPython), filepath.Join(r.root, "bench/datasets.py"), tool, home},
+		Command: []string{filepath.Join(r.root, datasetsPython), filepath.Join(r.root, "bench", r.script), tool, home, r.input},
 		Env: []string{
 			"PYTHONPATH=" + filepath.Join(r.root, "bindings/python"), "STARDUST_LIBRARY=" + filepath.Join(r.b.dir, "libstardust.so"),
 			"XDG_CACHE_HOME=" + filepath.Join(home, "cache"), "DVC_SITE_CACHE_DIR=" + filepath.Join(home, "cache"), "DVC_NO_ANALYTICS=1",
-			"BUCKET=" + benchBucket, "AWS_ENDPOINT_URL=" + r.endpoint, "AWS_EC2_METADATA_DISABLED=true",
+			"PYTHONDONTWRITEBYTECODE=1", "BUCKET=" + benchBucket, "AWS_ENDPOINT_URL=" + r.endpoint, "AWS_EC2_METADATA_DISABLED=true",
 		},
 		Endpoint: r.endpoint, Access: benchAccess, Secret: benchSecret, Limit: nodeLimit,
 	})

@@ -68,11 +68,11 @@ func run() error {
 	dir := flag.String("dir", "", "a directory on the disk to measure (default: a temporary one)")
 	flag.IntVar(&b.rounds, "rounds", 3, "rounds of each case; the median ratio counts")
 	flag.IntVar(&b.objects, "objects", 100_000, "files in the cases of many")
-	flag.IntVar(&b.files, "files", 20_000, "small files of backup, forget and soak-policy")
+	flag.IntVar(&b.files, "files", 20_000, "small files of backup, forget, many-files and soak-policy")
 	flag.StringVar(&b.tree, "tree", "", "the source tree to back up and mount (default: Go's own)")
 	flag.StringVar(&b.targets, "targets", "/dev/shm", "a directory in memory for the repositories and restores of backup")
 	timeout := flag.Duration("timeout", 0, "give up the cases that are not done after this long (default: never)")
-	page := flag.String("page", "", "write the tables of backup, datasets, lake, slatedb-rust, slatedb-fill, slatedb-disk-cache, slatedb-tenants or sidecar-cpu into this Markdown file, between the markers that name -only")
+	page := flag.String("page", "", "write the tables of backup, datasets, models, many-files, lake, slatedb-rust, slatedb-fill, slatedb-disk-cache, slatedb-tenants or sidecar-cpu into this Markdown file, between the markers that name -only")
 	profile := flag.String("cpuprofile", "", "write a CPU profile of the run to this file")
 	flag.DurationVar(&b.soakTime, "soak", 10*time.Minute, "how long each soak case runs; those run only with -only soak")
 	flag.IntVar(&b.nights, "nights", 365, "nights of each nights case; those run only with -only nights")
@@ -219,6 +219,8 @@ func cases() []benchCase {
 		{"mirror-confirm", confirmedReadCost},
 		{"lake", lakeQueries},
 		{"datasets", datasets},
+		{"models", models},
+		{"many-files", manyFiles},
 		{"sidecar-cpu", sidecarCPU},
 		{"endpoint", endpoint},
 		{"serve", serveLoad},
