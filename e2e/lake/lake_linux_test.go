@@ -108,5 +108,5 @@ func TestATrainingJobWithRealLibraries(t *testing.T) {
 	need.NoRace(t)
 	need.BeforeRelease(t)
 	python, l := need.Program(t, need.PythonModels), newLab(t)
-	l.pytestWith(t, python, append(l.machine(t, startLine(t, l.endpoint)), "HF_HUB_OFFLINE=1"), "test_training.py")
+	l.pytestWith(t, python, append(l.machine(t, startLine(t, l.endpoint)), "HF_UPDATE_DOWNLOAD_COUNTS=0"), "test_training.py")
 }
