@@ -73,13 +73,13 @@ func readVersions(path string, o container.Options) (text string, err error) {
 }
 
 func plainAndEncrypted(t *testing.T, test func(*testing.T, container.Options)) {
-	need.NoRace(t)
 	need.SlowUnderWine(t)
 	t.Run("plain", func(t *testing.T) { test(t, container.Options{}) })
 	t.Run("encrypted", func(t *testing.T) { test(t, encrypted(t)) })
 }
 
 func TestAZeroedPageOfASparseFileNeverShowsThatOfTheBase(t *testing.T) {
+	need.NoRace(t)
 	plainAndEncrypted(t, func(t *testing.T, o container.Options) {
 		path := newSparseFile(t, o)
 		changeSparseFile(t, path, o, func(int) {})
@@ -105,6 +105,7 @@ func TestAZeroedPageOfASparseFileNeverShowsThatOfTheBase(t *testing.T) {
 }
 
 func TestAPowerCutLeavesASparseFileWithEveryAcknowledgedCommit(t *testing.T) {
+	need.NoRace(t)
 	plainAndEncrypted(t, func(t *testing.T, o container.Options) {
 		path, r := newSparseFile(t, o), &recorder{commits: 1}
 		before, err := os.ReadFile(path)
