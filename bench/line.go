@@ -41,7 +41,9 @@ func (p *pace) reserve(bytes int) time.Time {
 func (l *line) limit(w http.ResponseWriter, body io.ReadCloser) (http.ResponseWriter, io.ReadCloser) {
 	connection := &pace{rate: connectionRate}
 	through := func(shared *pace) func(int) {
-		return func(bytes int) { <-time.After(max(time.Until(connection.reserve(bytes)), time.Until(shared.reserve(bytes)))) }
+		return func(bytes int) {
+			<-time.After(max(time.Until(connection.reserve(bytes)), time.Until(shared.reserve(bytes))))
+		}
 	}
 	return pacedWriter{w, through(&l.down)}, pacedBody{body, through(&l.up)}
 }
