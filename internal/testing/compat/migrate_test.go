@@ -196,7 +196,7 @@ func killAtEachStep(f *recordedFile) {
 		kills = append(kills, imageOf(f.T, f.path))
 		return err
 	})
-	if err != nil || len(upgrades) == 0 || upgrades[len(upgrades)-1].To != 9 {
+	if err != nil || len(upgrades) == 0 || upgrades[len(upgrades)-1].To != 10 {
 		f.Fatalf("the upgrades are %v: %v", upgrades, err)
 	}
 	for i, im := range slices.CompactFunc(kills, image.equal) {
