@@ -94,7 +94,8 @@ func (c *Cache) makeDirAnywhere() (isDisposable bool, err error) {
 		return false, nil
 	}
 	if c.Dir != "" {
-		if c.fallbackRoot = temporaryRoot(); c.makeDir() {
+		c.fallbackRoot = temporaryRoot()
+		if c.makeDir() {
 			return false, nil
 		}
 	}

@@ -82,7 +82,8 @@ func (w *imageWriter) isDue(ctx context.Context) (bool, error) {
 		if mayDelete := w.delete(ctx, w.older[:len(w.older)-1]); !mayDelete { // so that they take a bounded share of the bucket
 			return nodes >= after.After.Transaction*3/2, nil
 		}
-		if w.older = w.older[len(w.older)-1:]; newest.Number >= tailStart && after.After.Forgets == w.head.After.Forgets {
+		w.older = w.older[len(w.older)-1:]
+		if newest.Number >= tailStart && after.After.Forgets == w.head.After.Forgets {
 			tailNodes, tailStart, mostBytes = nodes-after.After.Transaction, newest.Number, max(mostBytes, newest.Size/tailBytesDivisor)
 		}
 	}

@@ -91,7 +91,8 @@ func mayBeCausedByReplica(err error) bool {
 // closed.
 func (r *Replica) update(ctx context.Context, isTrusted bool) error {
 	s := r.slot
-	if r.Path = s.own.Path(); isTrusted {
+	r.Path = s.own.Path()
+	if isTrusted {
 		s.own.StampOpen()
 	}
 	if err := r.openForWriting(); err != nil {

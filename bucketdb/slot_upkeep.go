@@ -79,7 +79,8 @@ func (u *slotUpkeep) run(ctx context.Context) {
 		if look >= nextCopy && (wantsImage || u.needsBase()) {
 			began := time.Now() //nolint:forbidigo // measures the work, so it needs the real clock
 			u.makeCopies(u.copying, wantsImage)
-			if nextCopy = look + int(copyTimeDivisor*time.Since(began)/upkeepInterval); u.needsBase() {
+			nextCopy = look + int(copyTimeDivisor*time.Since(began)/upkeepInterval)
+			if u.needsBase() {
 				nextCopy += looksPerMinute
 			}
 		}

@@ -59,7 +59,8 @@ func (b *Bucket) OpenImage(ctx context.Context, s Snapshot) (*Image, error) {
 	if err := errors.Join(err, errBatch); err != nil {
 		return nil, err
 	}
-	if m.Image = described; m.Identity != b.Identity || m.Number != s.Number || m.Batch != m.After.Sum {
+	m.Image = described
+	if m.Identity != b.Identity || m.Number != s.Number || m.Batch != m.After.Sum {
 		return nil, damage.ObjectErrorf("%q in %s was made from another batch than %q", m.Path, b.Store, batchlog.Path(s.Number))
 	}
 	return m, nil

@@ -88,7 +88,8 @@ func DecodeImage(last []byte, objectSize int64) (*Image, error) {
 	copy(m.Identity[:], d.take(len(m.Identity)))
 	m.Number = d.int()
 	d.digest(&m.Batch)
-	if m.Size = d.int(); d.failed || offset+size != objectSize {
+	m.Size = d.int()
+	if d.failed || offset+size != objectSize {
 		return nil, corruptErrorf("malformed footer")
 	}
 	return m, nil
