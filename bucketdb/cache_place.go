@@ -1,6 +1,7 @@
 package bucketdb
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -84,7 +85,7 @@ func (c *Cache) allLocations() (all []cachedir.Location) {
 // makeDir creates the cache's directory, accessible only to the user, and reports whether it succeeded.
 func (c *Cache) makeDir() bool {
 	dir := string(c.location())
-	return c.root() != "" && os.MkdirAll(dir, 0o700) == nil && os.Chmod(dir, 0o700) == nil
+	return c.root() != "" && cachedir.DespiteDeletion(func() error { return cmp.Or(os.MkdirAll(dir, 0o700), os.Chmod(dir, 0o700)) }) == nil
 }
 
 // makeDirAnywhere is like makeDir, but falls back on the temporary directory. If isDisposable, no later process will find

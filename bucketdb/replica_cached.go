@@ -63,16 +63,26 @@ func (r *Replica) openSlot(ctx context.Context) error {
 		}
 		s.release()
 		unlock, _ := s.place.TryLock(ctx)
-		if now := s.newestBase(); now == tried || now.Dir == "" || tries == maxOpenTries {
-			defer unlock()
-			return r.rebuild(ctx)
+		now := s.newestBase()
+		if now != tried && now.Dir != "" && tries < maxOpenTries { // another process has made a base during the wait
+			unlock()
+			continue
 		}
-		unlock() // another process has made a base during the wait
+		err = r.rebuild(ctx)
+		unlock()
+		if tries >= maxOpenTries || !needsAnotherReplica(ctx, err) || !mayMeanDeletion(err) {
+			return err
+		}
 	}
 }
 
-// maxOpenTries is how many bases of other processes an open tries before it makes its own.
-const maxOpenTries = 3
+// maxOpenTries is how often an open begins again, because others have made or deleted bases meanwhile.
+const maxOpenTries = 4
+
+// mayMeanDeletion reports whether err may come from a file or a directory that was deleted while a base was being made.
+func mayMeanDeletion(err error) bool {
+	return errors.Is(err, os.ErrNotExist) || errors.Is(err, os.ErrPermission) || errors.Is(err, stardust.StatusIO) || errors.Is(err, stardust.StatusNotFound)
+}
 
 // needsAnotherReplica reports whether another replica might avoid an error of opening.
 func needsAnotherReplica(ctx context.Context, err error) bool {

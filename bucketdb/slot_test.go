@@ -6,10 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -23,6 +25,7 @@ import (
 	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/internal/db/core"
 	"github.com/stardustdb/stardust/internal/storage/container"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 	"github.com/stardustdb/stardust/objectstore"
@@ -162,6 +165,23 @@ func TestContentIsDownloadedOnceForAllSlots(t *testing.T) {
 			t.Errorf("the cache has grown by %d bytes", grown)
 		}
 	})
+}
+
+func TestDamagedCachedContentIsDownloadedAgain(t *testing.T) {
+	m, data := newSlotMachine(t, 0), noise.Bytes(1, 8<<20)
+	writer := m.open(false)
+	put(t, writer.DB, "large", data)
+	must(t, writer.Close())
+	packs, _ := filepath.Glob(filepath.Join(writer.slot.place.Content(writer.slot.identity), "*"))
+	for _, pack := range packs {
+		stored, err := os.ReadFile(pack)
+		must(t, err)
+		stored[len(stored)/2] ^= 1
+		must(t, os.WriteFile(pack, stored, 0o600))
+	}
+	if got := content(t, m.open(true).DB, "large"); len(packs) == 0 || !bytes.Equal(got, data) {
+		t.Errorf("with %d damaged packs, the read gives other content", len(packs))
+	}
 }
 
 func TestAnExportFillsOnlyACacheThatWasGivenASize(t *testing.T) {
@@ -348,6 +368,35 @@ func TestDeletingTheCacheHarmsNoOpenDatabase(t *testing.T) {
 		}
 		must(t, r.Close())
 	}
+}
+
+func TestTheCacheMayBeDeletedAtAnyMoment(t *testing.T) {
+	need.Long(t)
+	need.NotOnWindows(t, need.OpenFilesStay)
+	kit.EachSeed(t, need.Seeds(t, 4, 100), func(t *testing.T, seed uint64) {
+		m, random := newSlotMachine(t, 1), rand.New(rand.NewPCG(seed, 0))
+		besideDeletion := func(act func()) {
+			var deletion sync.WaitGroup
+			defer deletion.Wait()
+			deletion.Go(func() {
+				time.Sleep(time.Duration(random.IntN(1<<random.IntN(17))) * time.Microsecond)
+				_ = os.RemoveAll(m.cache.Dir) // it fails if a file has come meanwhile
+			})
+			act()
+		}
+		writer := m.open(false)
+		name, data := slotFile(1)
+		for range 5 {
+			besideDeletion(func() { put(t, writer.DB, name, data) })
+			besideDeletion(func() { m.read(writer, 0, 2) })
+			besideDeletion(func() { must(t, errOf(writer.Erase(t.Context(), name, nil))) })
+			besideDeletion(func() {
+				reader := m.open(true)
+				m.read(reader, 0, 1)
+				must(t, reader.Close())
+			})
+		}
+	})
 }
 
 func TestAFurtherWorkerTakesLittleDisk(t *testing.T) {

@@ -12,6 +12,7 @@ package cachedir
 import (
 	"context"
 	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -28,6 +29,8 @@ const (
 	lockPollInterval = 20 * time.Millisecond
 	// lockPatience is how long TryLock waits for a holder that makes no progress.
 	lockPatience = 5 * time.Second
+	// deletionRetries is far more than one "rm -r" can cause.
+	deletionRetries = 20
 )
 
 // Location is the directory of one URL.
@@ -49,6 +52,17 @@ func namesIn(dir string) (names []string) {
 		names = append(names, entry.Name())
 	}
 	return names
+}
+
+// DespiteDeletion calls create, and again while that fails as it does if somebody deletes the directories that it is making.
+func DespiteDeletion(create func() error) (err error) {
+	for range deletionRetries {
+		// MkdirAll returns ErrExist for a directory that another process has made, and that is gone at the second look.
+		if err = create(); !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrExist) {
+			break
+		}
+	}
+	return err
 }
 
 // Join returns the path of a file in the location.
@@ -156,7 +170,9 @@ func (m Mark) Count() int64 {
 }
 
 // Raise adds one to the count.
-func (m Mark) Raise() error {
+func (m Mark) Raise() error { return DespiteDeletion(m.raise) }
+
+func (m Mark) raise() error {
 	if err := os.MkdirAll(filepath.Dir(string(m)), 0o700); err != nil {
 		return err
 	}
