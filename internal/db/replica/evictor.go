@@ -268,8 +268,5 @@ func (r *evictor) evict(ctx context.Context, victims []Whereabouts) error {
 	if err != nil {
 		return err
 	}
-	if err := r.db.parts.Heap.Vacate(gone); err != nil {
-		return err
-	}
-	return r.db.parts.Heap.Shrink()
+	return r.db.parts.Heap.Vacate(gone)
 }

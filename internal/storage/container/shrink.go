@@ -11,7 +11,7 @@ import (
 // PunchHole turns the whole pages within an unreferenced range into a hole, which returns their space to the file
 // system. It reports false if the file system cannot do that. Until the range is written again, it reads as zeros
 // or as its old content.
-func (c *Container) PunchHole(off, n int64) (bool, error) {
+func (c *Container) PunchHole(off, n int64) (punched bool, err error) {
 	if err := c.checkMayReuseSpace(); err != nil {
 		return false, err
 	}
@@ -19,7 +19,11 @@ func (c *Container) PunchHole(off, n int64) (bool, error) {
 	if begin >= end {
 		return true, nil
 	}
-	return c.disk.punchHole(begin, end-begin)
+	err = c.onEachDisk(func(d *disk) (err error) {
+		punched, err = d.punchHole(begin, end-begin)
+		return err
+	})
+	return punched, err
 }
 
 // Erase is like PunchHole, but also writes zeros over the parts of the range that did not become a hole.
@@ -37,10 +41,14 @@ func (c *Container) Erase(off, n int64) (punched bool, err error) {
 // zero overwrites the range [from, until) with zeros. It skips parts that are already zero, so that holes are not
 // allocated again.
 func (c *Container) zero(from, until int64) error {
+	return c.onEachDisk(func(d *disk) error { return d.zero(from, until) })
+}
+
+func (d *disk) zero(from, until int64) error {
 	const window = 256 << 10
 	buffer := make([]byte, min(window, until-from))
 	for ; from < until; from += window {
-		n, err := c.disk.readAt(buffer[:min(window, until-from)], from)
+		n, err := d.readAt(buffer[:min(window, until-from)], from)
 		if err != nil && !isEOF(err) {
 			return err
 		}
@@ -48,7 +56,7 @@ func (c *Container) zero(from, until int64) error {
 		at := from + int64(n-len(dirty))
 		if dirty = bytes.TrimRight(dirty, "\x00"); len(dirty) > 0 {
 			clear(dirty)
-			if err := c.disk.write(at, dirty); err != nil {
+			if err := d.write(at, dirty); err != nil {
 				return err
 			}
 		}

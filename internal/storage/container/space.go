@@ -22,7 +22,16 @@ func (c *Container) HasUnpaddedRecords() bool {
 func (c *Container) Allocate(n int64) (int64, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.allocateAligned(n, c.superblock.recordAlignment())
+	from := c.tail
+	off, err := c.allocateAligned(n, c.superblock.recordAlignment())
+	if err != nil || c.base == nil {
+		return off, err
+	}
+	if err := c.disk.truncate(c.tail); err != nil { // the next open takes the tail from this file's size
+		c.tail = from
+		return 0, err
+	}
+	return off, nil
 }
 
 // allocateAligned reserves n bytes at the tail, aligned to unit, and returns their offset. c.mu must be held.
@@ -123,7 +132,7 @@ func (c *Container) truncateTo(end int64) error {
 			return err
 		}
 	}
-	if err := c.disk.truncate(end); err != nil {
+	if err := c.onEachDisk(func(d *disk) error { return d.truncate(end) }); err != nil {
 		return err
 	}
 	c.tail = end
@@ -166,7 +175,7 @@ func (c *Container) WriteAt(off int64, pieces ...[]byte) error {
 	if err := cmp.Or(c.checkMayReuseSpace(), c.diskReserve.check()); err != nil {
 		return err
 	}
-	return c.disk.write(off, pieces...)
+	return c.recordDisk().write(off, pieces...)
 }
 
 // Rewrite writes an existing chunk record again at its current offset. Unlike WriteAt, it works while the disk
@@ -175,23 +184,28 @@ func (c *Container) Rewrite(off int64, record []byte) error {
 	if err := c.checkMayReuseSpace(); err != nil {
 		return err
 	}
-	return c.disk.write(off, record)
+	return c.recordDisk().write(off, record)
 }
 
 // ReadAt reads len(p) bytes at off. It returns io.EOF when the file ends too early.
 func (c *Container) ReadAt(p []byte, off int64) (int, error) {
-	return c.disk.readAt(p, off)
+	return c.recordDisk().readAt(p, off)
 }
 
 // ReadPieces fills the pieces with the bytes at off, one after the other. It returns
 // io.EOF when the file ends too early.
 func (c *Container) ReadPieces(off int64, pieces ...[]byte) error {
-	return readPieces(c.disk.file, off, pieces)
+	return readPieces(c.recordDisk().file, off, pieces)
 }
 
 // Sync makes all earlier writes durable. After an error, anything written since the last successful Sync may be
-// lost, even if a later Sync succeeds.
-func (c *Container) Sync() error { return c.disk.sync(SyncRecords) }
+// lost, even if a later Sync succeeds. It does nothing for a sparse file.
+func (c *Container) Sync() error {
+	if c.base != nil {
+		return nil
+	}
+	return c.disk.sync(SyncRecords)
+}
 
 // FreeSpace returns how many bytes may still be written on the file's volume, or math.MaxInt64 if that is unknown.
 func (c *Container) FreeSpace() int64 {

@@ -16,18 +16,22 @@ import (
 // Sparse files let many processes each write their own tables, and share the pages that they have not changed.
 //
 // A base is a closed database file without content, which never changes. A sparse file is a copy of it whose pages are
-// holes. Beside it lie a hard link to the base (FILE-base), and a list of the pages that it has written (FILE-pages).
+// holes. Beside it lie a hard link to the base (FILE-base), a list of the pages that it has written (FILE-pages), and its
+// chunk records (FILE-records).
 //
 // Invariants:
 //
 //   - A valid page is never all zeros. So a page of zeros is a hole, and is read from the base.
 //   - A page is durably in the list before SQLite's WAL stops having it. A listed page is never read from the base. So if
 //     a fault zeroes a written page, the read fails its checksum, and does not show the older page of the base.
+//   - A record only waits for its upload, so it is never synced. It keeps its offset, but lies in a file of its own, because a
+//     sync of the tables would write it to the disk too.
 //   - A sparse file is disposable: its writer goes on if it loses its names. Those names are never used again.
 
 const (
 	baseSuffix     = "-base"
 	pageListSuffix = "-pages"
+	recordsSuffix  = "-records"
 	// pageListMagic and the file's identity begin the list. Each entry is a page's index, in four bytes.
 	pageListMagic = "SDl\x01"
 	// minSparseSpare is how many bytes a sparse file backs beyond those that it needs, until it has grown much.
@@ -57,7 +61,8 @@ func MakeSparse(basePath, path string) (err error) {
 			return err
 		}
 	}
-	return cmp.Or(to.Truncate(s.tail), os.WriteFile(path+pageListSuffix, pageListHeader(s.identity), newFileMode))
+	return cmp.Or(to.Truncate(s.tail), os.WriteFile(path+recordsSuffix, nil, newFileMode),
+		os.WriteFile(path+pageListSuffix, pageListHeader(s.identity), newFileMode))
 }
 
 func pageListHeader(identity [16]byte) []byte {
@@ -82,6 +87,7 @@ type base struct {
 	file    *os.File
 	extents extents
 	list    *os.File
+	records *disk
 
 	mu       sync.Mutex
 	written  map[uint32]bool // the indexes of the pages that the sparse file has written
@@ -105,7 +111,11 @@ func (c *Container) openBase() (err error) {
 	if errBase != nil {
 		return errors.Join(fmt.Errorf("%w: its base: %s", ErrDamaged, errBase.Error()), list.Close())
 	}
-	c.base = &base{file: file, extents: s.extents, list: list, written: make(map[uint32]bool), listSize: int64(len(header))}
+	records, _, errRecords := openFile(c.path+recordsSuffix, c.readOnly)
+	if errRecords != nil {
+		return errors.Join(fmt.Errorf("%w: its records: %s", ErrDamaged, errRecords.Error()), list.Close(), file.Close())
+	}
+	c.base = &base{file: file, extents: s.extents, list: list, records: &disk{file: records}, written: make(map[uint32]bool), listSize: int64(len(header))}
 	for ; len(entries) >= 4; entries = entries[4:] {
 		c.base.written[binary.LittleEndian.Uint32(entries)] = true
 		c.base.listSize += 4
@@ -115,6 +125,22 @@ func (c *Container) openBase() (err error) {
 
 // IsSparse reports whether the file was made by [MakeSparse].
 func (c *Container) IsSparse() bool { return c.base != nil }
+
+// recordDisk returns the file that has the bytes of the chunk records.
+func (c *Container) recordDisk() *disk {
+	if c.base != nil {
+		return c.base.records
+	}
+	return c.disk
+}
+
+// onEachDisk calls fn with the file, and with that of the records if it is another. It stops at an error.
+func (c *Container) onEachDisk(fn func(*disk) error) error {
+	if err := fn(c.disk); err != nil || c.base == nil {
+		return err
+	}
+	return fn(c.base.records)
+}
 
 // readStoredPage fills p with the stored form of the page at the offset off of SQLite's database, whose file offset is at.
 func (c *Container) readStoredPage(p []byte, off, at int64) (int, error) {
@@ -177,5 +203,5 @@ func (b *base) close() error {
 	if b == nil {
 		return nil
 	}
-	return errors.Join(b.file.Close(), b.list.Close())
+	return errors.Join(b.file.Close(), b.list.Close(), b.records.file.Close())
 }

@@ -10,8 +10,10 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/internal/storage/container"
+	"github.com/stardustdb/stardust/internal/storage/digest"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 // Each row of the base has a page to itself, and commit n raises the version of every row whose number n divides.
@@ -100,6 +102,31 @@ func TestAZeroedPageOfASparseFileNeverShowsThatOfTheBase(t *testing.T) {
 		}
 		if refused < baseRows/2 {
 			t.Errorf("only %d reads were refused", refused)
+		}
+	})
+}
+
+func TestTheRecordsOfASparseFileStayOutOfItsSyncs(t *testing.T) {
+	plainAndEncrypted(t, func(t *testing.T, o container.Options) {
+		path, data, written := newSparseFile(t, o), noise.Bytes(1, 1<<20), 0
+		counting := o
+		counting.Hook = func(op container.Op, do func() error) error {
+			written += len(bytes.Join(op.Data, nil))
+			return do()
+		}
+		s, err := start(path, counting)
+		kit.Must(t, err)
+		at, err := s.h.Append(digest.Of(data), data)
+		kit.Must(t, err, s.h.Sync(), s.conn.Exec(`UPDATE v SET version = 1 WHERE n = 1`), s.close())
+		if written >= len(data) {
+			t.Errorf("the files that are synced have got %d bytes", written)
+		}
+		s, err = start(path, o)
+		kit.Must(t, err)
+		got := make([]byte, len(data))
+		kit.Must(t, s.h.Read(at, digest.Of(data), got), s.h.Erase(at), s.close())
+		if left, err := os.ReadFile(path + "-records"); err != nil || len(bytes.Trim(left, "\x00")) > 0 {
+			t.Errorf("an erased record has left bytes: %v", err)
 		}
 	})
 }

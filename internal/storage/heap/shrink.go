@@ -169,7 +169,7 @@ func (h *Heap) Punch(hole container.Extent, erase bool) (bool, error) {
 }
 
 // Vacate is Free for records that have been in the file for some time. It also gives
-// their pages back to the file system, if it supports holes. Others may still read what
+// their pages back to the file system, if they end the file or it supports holes. Others may still read what
 // was there: they find that it is no longer their chunk.
 func (h *Heap) Vacate(gone []Location) error {
 	h.mu.Lock()
@@ -177,7 +177,13 @@ func (h *Heap) Vacate(gone []Location) error {
 	for _, loc := range gone {
 		h.release(loc)
 	}
+	if err := h.cutEnd(false); err != nil { // much faster than holes, for which a file system may first write the pages
+		return err
+	}
 	for _, loc := range gone {
+		if loc.Offset >= h.file.Tail() {
+			continue
+		}
 		if can, err := h.file.PunchHole(loc.Offset, h.span(loc)); err != nil || !can {
 			return err
 		}
