@@ -16,12 +16,17 @@ var storedBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
 // readCached fills data with the verified bytes of a chunk, and reports whether the cache had them.
 func (f *Fetcher) readCached(ctx context.Context, c *bucketformat.Chunk, data []byte) bool {
+	return f.decodeCached(ctx, c, data, func() bool { return c.Verify(data) == nil })
+}
+
+// decodeCached fills data from the cache with what may be a chunk, and returns the result of verify. It is false if there is nothing.
+func (f *Fetcher) decodeCached(ctx context.Context, c *bucketformat.Chunk, data []byte, verify func() bool) bool {
 	if f.cache == nil || f.cacheReads.Acquire(ctx, 1) != nil {
 		return false
 	}
 	defer f.cacheReads.Release(1)
 	if c.Codec == bucketformat.Raw {
-		return c.StoredSize == c.Size && f.cache.Read(c, data, func() bool { return c.Verify(data) == nil })
+		return c.StoredSize == c.Size && f.cache.Read(c, data, verify)
 	}
 	compressor, err := f.decompressor()
 	if err != nil || c.StoredSize > c.Size {
@@ -32,7 +37,7 @@ func (f *Fetcher) readCached(ctx context.Context, c *bucketformat.Chunk, data []
 	*buffer = slices.Grow((*buffer)[:0], int(c.StoredSize))[:c.StoredSize]
 	return f.cache.Read(c, *buffer, func() bool {
 		plain, err := compressor.Decompress(slices.Clip(data), *buffer, c.Codec, c.Size)
-		return err == nil && copy(data, plain) == len(data) && c.Verify(data) == nil // the copy is free if it is in place
+		return err == nil && copy(data, plain) == len(data) && verify() // the copy is free if it is in place
 	})
 }
 
@@ -58,4 +63,14 @@ func (s cachedSource) Retain(ctx context.Context, c *catalog.Chunk) (read func(c
 		w.Locations = &replica.PackLocations{Pack: run.Pack, Size: run.Size, Chunks: []replica.PackEntry{entry}}
 	}
 	return func(ctx context.Context, data []byte) error { return s.readFrom(ctx, &w.Chunk, w.Locations, data) }, s.f.seemsCached(&w)
+}
+
+// ReadUnhashed implements payload.CachingUpstream.
+func (s cachedSource) ReadUnhashed(ctx context.Context, c *catalog.Chunk, data []byte) bool {
+	found, err := s.f.lookUpLocations(ctx, []replica.ChunkRef{{Chunk: c.ID, Size: c.Size}})
+	if err != nil || found[0].Chunk.Digest != c.Digest || !s.f.seemsCached(&found[0]) {
+		return false
+	}
+	s.f.epoch.reads.Add(1)
+	return s.f.decodeCached(ctx, new(toLocatedChunk(&found[0])), data, func() bool { return true })
 }

@@ -3,6 +3,7 @@ package payload
 import (
 	"cmp"
 	"context"
+	"errors"
 	"io"
 	"math"
 	"slices"
@@ -569,14 +570,18 @@ func (s *Store) startReads(ctx context.Context, work *sync.WaitGroup, reads []ch
 	}
 }
 
-// readPair reads two chunks and hashes them together. It succeeds only if both are in the database file and intact.
+// readPair reads two chunks and hashes them together. It succeeds only if both are on this machine and intact.
 // Otherwise it reports false, and the caller falls back on readChunk.
 func (s *Store) readPair(ctx context.Context, pair [2]chunkRead) bool {
 	var rows [2]catalog.Chunk
 	for i, r := range pair {
 		var err error
 		rows[i], err = s.withChunk(ctx, r.at, func(h *heap.Heap, c *catalog.Chunk) error { return h.ReadUnhashed(RecordLocation(c), c.Digest, r.data) })
-		if err != nil {
+		if err == nil {
+			continue
+		}
+		caching := s.cachingUpstream()
+		if caching == nil || !errors.Is(err, ErrNotLocal) || !caching.ReadUnhashed(ctx, &rows[i], r.data) {
 			return false
 		}
 	}

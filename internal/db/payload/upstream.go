@@ -29,16 +29,23 @@ type CachingUpstream interface {
 	// Retain returns a function that reads chunk c like Read, even after a forget has deleted its row. isCached is true
 	// if that will hardly need the bucket.
 	Retain(ctx context.Context, c *catalog.Chunk) (read func(context.Context, []byte) error, isCached bool)
+	// ReadUnhashed fills data with what the cache has of chunk c, and reports whether it has anything. The caller must compare
+	// the bytes with the chunk's digest.
+	ReadUnhashed(ctx context.Context, c *catalog.Chunk, data []byte) bool
+}
+
+// cachingUpstream returns the upstream if it has a cache, and otherwise nil.
+func (s *Store) cachingUpstream() (caching CachingUpstream) {
+	if r := s.upstream.Load(); r != nil {
+		caching, _ = r.Upstream.(CachingUpstream)
+	}
+	return caching
 }
 
 // retainUpstream describes a chunk of which only a CachingUpstream has lasting bytes. It reports false for other upstreams.
 func (s *Store) retainUpstream(ctx context.Context, row catalog.Chunk) (existingChunk, bool) {
-	r := s.upstream.Load()
-	if r == nil {
-		return existingChunk{}, false
-	}
-	caching, ok := r.Upstream.(CachingUpstream)
-	if !ok {
+	caching := s.cachingUpstream()
+	if caching == nil {
 		return existingChunk{}, false
 	}
 	row.Offset = 0
