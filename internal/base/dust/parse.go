@@ -2,6 +2,7 @@ package dust
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"unicode/utf8"
 )
@@ -28,6 +29,9 @@ func parseWith(p parser) (Value, error) {
 	}
 	return p.parse()
 }
+
+// usualValues is the number of values that few containers exceed.
+const usualValues = 4
 
 // parser reads one text. It keeps the objects and arrays that are open in a
 // slice of its own rather than on the stack, and the values in all of them in
@@ -190,6 +194,7 @@ func (p *parser) value() error {
 			return p.fail(start, "objects and arrays are nested more than %d deep", MaxDepth)
 		}
 		p.pos++
+		p.values = slices.Grow(p.values, usualValues)
 		p.open = append(p.open, container{object: c == '{', start: start, values: len(p.values), names: len(p.names)})
 		return nil
 	case '"':

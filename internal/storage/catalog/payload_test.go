@@ -104,6 +104,23 @@ func addNumbered(tx *Tx, from, until int) (err error) {
 	return err
 }
 
+func TestAWriterThatOnlyAsksForDigestsGetsAFilter(t *testing.T) {
+	const stored = 100
+	c := openTest(t)
+	write(t, c, func(tx *Tx) error { return addNumbered(tx, 0, stored) })
+	ruledOut := 0
+	for i := 2 * minDigestsForFilter; i >= 0; i-- {
+		if c.LacksDigest(numbered(i)) {
+			if ruledOut++; i < stored {
+				t.Fatalf("it lacks digest %d", i)
+			}
+		}
+	}
+	if ruledOut < minDigestsForFilter/2 {
+		t.Errorf("only %d digests need no lookup", ruledOut)
+	}
+}
+
 func TestTheFilterOfDigestsLacksOnlyWhatTheTablesLack(t *testing.T) {
 	const before, after = minDigestsForFilter, minDigestsForFilter + 100
 	c := openTest(t)
