@@ -50,6 +50,7 @@ type slot struct {
 	unlock func() // nil unless own is locked
 
 	appends       atomic.Int64 // counts the batches that this process has written
+	appendedRows  atomic.Int64 // counts their nodes, commits and chunks
 	mayNeedImage  atomic.Bool
 	hasSeenDamage bool // in a base or a slot, while opening
 }
@@ -92,6 +93,7 @@ func (s *slot) noteAppend(b *batchlog.Batch) {
 		return
 	}
 	s.appends.Add(1)
+	s.appendedRows.Add(b.After.Transaction - b.Before.Transaction + b.After.Chunk - b.Before.Chunk)
 	if mayMakeImageDue(b) {
 		s.mayNeedImage.Store(true)
 	}

@@ -27,8 +27,9 @@ const (
 	copyTimeDivisor = 20
 	// upkeepPatience is how long the upkeep waits for a bucket that sends nothing.
 	upkeepPatience = 5 * time.Second
-	// maxImageTimeAtClose is how long a Close may spend on an image.
-	maxImageTimeAtClose = 8 * time.Second
+	// A Close may spend minImageTimeAtClose on an image, and imageTimePerRow more for each row that the process has written. So
+	// whoever has filled a large database also leaves its image, and a small write to it never waits long.
+	minImageTimeAtClose, imageTimePerRow = 8 * time.Second, 15 * time.Microsecond
 )
 
 // slotUpkeep does for the cache what no call asks for: it follows purges, retires outdated replicas, and makes bases and images.
@@ -95,7 +96,7 @@ func (u *slotUpkeep) close(makesCopies bool) {
 	ctx := context.Background()
 	defer u.abandonCopies()
 	u.stop()
-	impatience := time.AfterFunc(maxImageTimeAtClose, u.abandonCopies)
+	impatience := time.AfterFunc(minImageTimeAtClose+time.Duration(u.appendedRows.Load())*imageTimePerRow, u.abandonCopies)
 	u.work.Wait()
 	if u.followPurges(ctx) != nil { // whoever next uses the cache sweeps
 		return
