@@ -1,4 +1,4 @@
-// What the scripts here share: a real Chromium, and words for promises.
+// What the scripts here share: a real browser, and words for promises.
 import { mkdirSync } from 'node:fs';
 import { chromium } from 'playwright-core';
 
@@ -11,8 +11,16 @@ function pauseBeforeEvents() {
   Object.defineProperty(Event.prototype, 'timeStamp', { get: () => performance.now() + window.pause });
 }
 
+// Firefox has an older Playwright of its own. The latest sends emulation.setMediaFeaturesOverride for each context, whatever
+// its options, and Firefox ESR 153 does not know that command.
+async function launchFirefox(executablePath) {
+  const { firefox } = await import('playwright-for-firefox');
+  return firefox.launch({ executablePath, channel: 'moz-firefox' });
+}
+
 export async function launch(executablePath) {
-  const browser = await chromium.launch({ executablePath, args: switches });
+  const isFirefox = /firefox[^/]*$/.test(executablePath);
+  const browser = await (isFirefox ? launchFirefox(executablePath) : chromium.launch({ executablePath, args: switches }));
   const newContext = browser.newContext.bind(browser);
   browser.newContext = async options => {
     const context = await newContext(options);

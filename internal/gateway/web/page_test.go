@@ -2,6 +2,7 @@ package web_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"embed"
 	"errors"
@@ -32,6 +33,9 @@ import (
 
 // shotsVariable names the directory that gets screenshots of the page.
 const shotsVariable = "STARDUST_SCREENSHOTS"
+
+// firefoxVariable has the path of a Firefox in which the scripts run instead of Chromium.
+const firefoxVariable = "STARDUST_FIREFOX"
 
 // The page works in a real browser: what it does is listed in e2e/page/page.mjs.
 func TestThePageWorksInABrowser(t *testing.T) {
@@ -402,8 +406,8 @@ func drive(t *testing.T, script string, prepare func(db *stardust.DB, base strin
 func runScript(t *testing.T, script, base string, arguments ...string) {
 	t.Helper()
 	need.Ask(t, need.Playwright)
-	node, chromium := need.Program(t, need.Node), need.Program(t, need.Chromium)
-	arguments = append([]string{script, base, chromium}, append(arguments, os.Getenv(shotsVariable))...)
+	node, browser := need.Program(t, need.Node), cmp.Or(os.Getenv(firefoxVariable), need.Program(t, need.Chromium))
+	arguments = append([]string{script, base, browser}, append(arguments, os.Getenv(shotsVariable))...)
 	cmd := exec.CommandContext(t.Context(), node, arguments...)
 	cmd.Dir = filepath.Join("..", "..", "..", "e2e", "page")
 	if _, err := os.ReadDir(cmd.Dir); err != nil { // so that go test sees when a script has changed, and runs it again
