@@ -7,12 +7,30 @@ import (
 	"net/http/httptest"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/gateway/server"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 )
+
+func TestASessionEndsAfterTwelveHoursAlsoIfItIsUsed(t *testing.T) {
+	start := time.Now()
+	var elapsed atomic.Int64
+	w := run(t, false, server.Options{Now: func() time.Time { return start.Add(time.Duration(elapsed.Load())) }}, server.ServerOptions{})
+	resp, _ := w.want(204, "POST", "/v1/session", `{"user":"ann","password":"`+password+`"}`)
+	cookie, err := http.ParseSetCookie(resp.Header.Get("Set-Cookie"))
+	kit.Must(t, err)
+	if life := time.Duration(cookie.MaxAge) * time.Second; life != 12*time.Hour {
+		t.Errorf("the browser keeps the cookie for %v", life)
+	}
+	elapsed.Store(int64(12*time.Hour - time.Second))
+	w.want(200, "GET", "/v1/info", "", "Cookie", cookie.Name+"="+cookie.Value)
+	elapsed.Store(int64(12*time.Hour + time.Second))
+	w.want(401, "GET", "/v1/info", "", "Cookie", cookie.Name+"="+cookie.Value)
+}
 
 func TestALogoutEndsEveryLoginOfABrowser(t *testing.T) {
 	w := run(t, false, server.Options{}, server.ServerOptions{})
