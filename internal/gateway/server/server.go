@@ -315,6 +315,7 @@ func writePlainText(w http.ResponseWriter, status int, text string) {
 func (s *Server) serveIndex(w http.ResponseWriter) {
 	var page strings.Builder
 	page.WriteString(`<!doctype html><html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width">
+<link rel="icon" href="` + html.EscapeString(url.PathEscape(s.sites[0].options.Name)) + `/static/icon.svg">
 <title>Stardust</title><h1>Databases</h1><ul>`)
 	for _, site := range s.sites {
 		name := site.options.Name
@@ -322,7 +323,7 @@ func (s *Server) serveIndex(w http.ResponseWriter) {
 	}
 	page.WriteString("</ul></html>\n")
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	w.Header().Set("Content-Security-Policy", "default-src 'none'; frame-ancestors 'none'")
+	w.Header().Set("Content-Security-Policy", "default-src 'none'; img-src 'self'; frame-ancestors 'none'")
 	_, _ = w.Write([]byte(page.String())) // fails only if the client is gone
 }
 
