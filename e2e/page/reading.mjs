@@ -85,6 +85,11 @@ await withPage(async ({ address, page, button, put, shoot, shootAll }) => {
   await button('Diff').click();
   await page.locator('.diff ins').first().waitFor();
   check('two changed lines of 3,000 are two', String(await page.locator('.diff :is(del, ins)').allTextContents()) === 'line 1,early,line 2998,late');
+  for (const text of ['a\nb\n', 'a\r\nb\r\n']) await put('read/ends.txt', text);
+  await page.goto(`${address}#/read/ends.txt`);
+  await page.locator('#panel').getByRole('heading', { name: 'ends.txt' }).waitFor();
+  await button('Diff').click();
+  await eventually('changed ends of lines are named', () => page.locator('#wide').getByText('One version ends its lines with CR LF').isVisible());
 
   // Markdown.
   const markdown = page.locator('#panel .markdown');

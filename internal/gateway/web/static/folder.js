@@ -177,7 +177,7 @@ async function explainAbsence(seen) {
 /** Shows the place. keep says that it is shown already, and may have changed. */
 async function load(keep = false) {
   loading.abort();
-  const revealed = keep ? wanted : place.open || wanted, cursor = keep ? list.item(list.active)?.path ?? '' : '';
+  const revealed = keep ? wanted : place.open || wanted, cursor = keep ? list.cursor : '';
   const { signal } = loading = new AbortController(), part = { offset: keep ? list.offset : 0, find: revealed || cursor, signal };
   const slow = setTimeout(() => { if (!keep && !signal.aborted) { clear(); note('Loading…'); } }, 200);
   if (!keep) {
@@ -194,7 +194,7 @@ async function load(keep = false) {
     if (byAttribute && !loaded.columns?.includes(byAttribute.attribute)) byAttribute = null;
     drawHead();
     showReading(loaded.reading ?? null, !user.link, loaded.uncompared);
-    list.show(loaded, part.offset, keep, part.find === list.item(list.active)?.path ? loaded.position : undefined);
+    list.show(loaded, part.offset, keep, part.find === list.cursor ? loaded.position : undefined);
     if (revealed && loaded.position !== undefined) list.go(loaded.position);
     $('totals').textContent = loaded.totals;
     note(!list.count && emptiness());

@@ -58,6 +58,7 @@ export class List {
   drawn = new Map(); // rows by what they show: one that stays keeps the click that is under way
   under = new Set();
   active = -1;
+  followed = null; // the index and path of the active row as show found it, since its page need not be in memory
   from = -1; // the row at which a range begins
   beforeRange = null; // what was selected besides that range, while Shift moves its end
   selecting = null;
@@ -83,14 +84,17 @@ export class List {
 
   item(i) { return this.pages.get(Math.floor(i / pageSize))?.[i % pageSize]; }
 
+  /** The path of the active row; empty if that is not known. @returns {string} */
+  get cursor() { return this.item(this.active)?.path ?? (this.followed?.index === this.active ? this.followed.path : ''); }
+
   /**
    * Shows a source, of which one page is at hand. keep says that it is a later state of the one that is shown.
    * @param {{source: Source, items: Item[], revision?: number}} content @param {number} offset @param {boolean} keep
    * @param {number} [position] of the active row's path, if that is known
    */
   show({ source, items, revision = 0 }, offset, keep, position) {
-    const path = this.item(this.active)?.path, again = items.findIndex(item => item.path === path);
-    Object.assign(this, { source, revision, pages: new Map([[offset / pageSize, items]]), under: new Set() });
+    const path = this.cursor, again = items.findIndex(item => item.path === path);
+    Object.assign(this, { source, revision, pages: new Map([[offset / pageSize, items]]), under: new Set(), followed: position === undefined ? null : { index: position, path } });
     if (keep) {
       const active = again < 0 ? position ?? Math.min(this.active, this.count - 1) : offset + again;
       if (path && again < 0 && position === undefined && document.activeElement === this.grid) focusChanged();
