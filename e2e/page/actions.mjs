@@ -87,15 +87,20 @@ await withPage(async ({ address, page, row, button, said, send, shoot }) => {
   const bypassing = sources.filter(([name, source]) => name !== 'api.js' && direct.test(source)).map(([name]) => name);
   check(`no module changes anything in another way: ${bypassing}`, bypassing.length === 0);
 
-  // The first answer that reports a success is lost.
-  let losses = 0, isLosing = false;
-  await page.route(/v1\/(move|copy|remove|patch|restore|undo|directories|shares)/, async route => {
-    if (!isLosing || route.request().method() === 'GET') return route.continue();
-    const response = await route.fetch();
-    if (!response.ok()) return route.fulfill({ response });
-    [isLosing, losses] = [false, losses + 1];
-    await route.abort();
+  // While window.isLosing, the first answer that reports a change is lost. A route cannot do that: in Firefox it has no body to send on.
+  await page.addInitScript(() => {
+    const { fetch } = window;
+    window.losses = 0;
+    window.fetch = async (url, options) => {
+      const answer = await fetch(url, options);
+      const isChange = /v1\/(move|copy|remove|patch|restore|undo|directories|shares)/.test(url) && (options.method ?? 'GET') !== 'GET';
+      if (!window.isLosing || !isChange || !answer.ok) return answer;
+      window.isLosing = false;
+      window.losses++;
+      throw new TypeError('Failed to fetch');
+    };
   });
+  const losses = () => page.evaluate(() => window.losses);
   await page.goto(address);
   await page.locator('#user').fill('ann');
   await page.getByLabel('Password').fill('correct horse');
@@ -110,7 +115,7 @@ await withPage(async ({ address, page, row, button, said, send, shoot }) => {
     await put(`${d}/f?attributes={"approved":true}`, 'final');
     await page.evaluate(() => document.querySelector('#status').replaceChildren());
 
-    const opener = await open(), before = await effects(), lost = losses;
+    const opener = await open(), before = await effects(), lost = await losses();
     const ask = () => doubleClick(opener, () => button(confirm, '#dialog').waitFor());
     const answer = confirm ? button(confirm, '#dialog') : opener;
     if (confirm) await ask();
@@ -126,9 +131,9 @@ await withPage(async ({ address, page, row, button, said, send, shoot }) => {
       await opener.waitFor();
       await ask();
     }
-    isLosing = true;
+    await page.evaluate(() => { window.isLosing = true; });
     await doubleClick(answer, done);
-    check(`${name}: it has one effect, although an answer is lost`, losses === lost + 1 && await effects() === before + commits && await holds());
+    check(`${name}: it has one effect, although an answer is lost`, await losses() === lost + 1 && await effects() === before + commits && await holds());
     check(`${name}: it can be undone`, commits === 0 || name === 'take back' || await button('Undo', '#status').isVisible());
     await after?.();
   }

@@ -1,27 +1,7 @@
 // Ten tabs, and a server or a login that is lost. The user ann has the password "correct horse":
 // node away.mjs ADDRESS CHROMIUM [SCREENSHOTS]
-import { once } from 'node:events';
-import { connect, createServer } from 'node:net';
 import { check, rowOf, withPage } from './browser.mjs';
-
-/** Passes connections on to a server, and can be stopped and started as that could. */
-async function relay(address) {
-  const sockets = new Set(), server = createServer(near => {
-    const far = connect(Number(new URL(address).port), '127.0.0.1');
-    for (const [one, other] of [[near, far], [far, near]]) {
-      sockets.add(one);
-      one.on('error', () => {}).on('close', () => other.destroy()).pipe(other);
-    }
-    if (down) near.destroy();
-  }).listen(0, '127.0.0.1').unref();
-  let down = false;
-  await once(server, 'listening');
-  return {
-    address: `http://127.0.0.1:${server.address().port}/`,
-    stop() { down = true; for (const socket of sockets) socket.destroy(); },
-    start() { down = false; },
-  };
-}
+import { relay } from './relay.mjs';
 
 await withPage(async ({ address, context, page, button, put, shoot }) => {
   const server = await relay(address), tabs = [page];

@@ -2,7 +2,7 @@
 // server: node back.mjs ADDRESS CHROMIUM [SCREENSHOTS]
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { check, eventually, launch, rowOf, shooter } from './browser.mjs';
+import { check, chooseFolder, eventually, inChromium, launch, rowOf, shooter } from './browser.mjs';
 
 const [address, executablePath, shots] = process.argv.slice(2);
 const directory = mkdtempSync(`${tmpdir()}/stardust-back-`);
@@ -73,17 +73,19 @@ try {
   mkdirSync(`${directory}/folder/inner/empty`, { recursive: true });
   writeFileSync(`${directory}/folder/a.txt`, 'a');
   writeFileSync(`${directory}/folder/inner/b.txt`, 'b');
-  await page.locator('#folder-files').setInputFiles(`${directory}/folder`);
+  await chooseFolder(page, `${directory}/folder`);
   await row('folder').waitFor();
   await page.getByText('✓ folder/inner/b.txt').waitFor();
   check('a chosen folder is uploaded', await text('folder/a.txt') === 'a' && await text('folder/inner/b.txt') === 'b');
-  await fetch(`${address}v1/files/folder?recursive=true`, { method: 'DELETE' });
-  await row('folder').waitFor({ state: 'detached' });
-  const tools = await context.newCDPSession(page);
-  for (const type of ['dragEnter', 'dragOver', 'drop']) await tools.send('Input.dispatchDragEvent', { type, x: 600, y: 500, data: { items: [], files: [`${directory}/folder`], dragOperationsMask: 1 } });
-  await row('folder').waitFor();
-  await eventually('a dropped folder is uploaded', async () => await text('folder/a.txt') === 'a' && await text('folder/inner/b.txt') === 'b');
-  await eventually('so are folders without files', async () => (await fetch(`${address}v1/files/folder/inner/empty`)).ok);
+  if (inChromium(page)) { // a script can drop a folder only through the DevTools protocol
+    await fetch(`${address}v1/files/folder?recursive=true`, { method: 'DELETE' });
+    await row('folder').waitFor({ state: 'detached' });
+    const tools = await context.newCDPSession(page);
+    for (const type of ['dragEnter', 'dragOver', 'drop']) await tools.send('Input.dispatchDragEvent', { type, x: 600, y: 500, data: { items: [], files: [`${directory}/folder`], dragOperationsMask: 1 } });
+    await row('folder').waitFor();
+    await eventually('a dropped folder is uploaded', async () => await text('folder/a.txt') === 'a' && await text('folder/inner/b.txt') === 'b');
+    await eventually('so are folders without files', async () => (await fetch(`${address}v1/files/folder/inner/empty`)).ok);
+  }
   await button('Close the list of uploads').click();
 
   // A film and a document that are real.
@@ -119,6 +121,7 @@ try {
   const frame = await (await page.locator('.preview iframe').elementHandle()).contentFrame();
   await frame.waitForURL(/real\.pdf/); // a page that refuses to be framed has another address
   // Headless Chromium starts its viewer and paints nothing, for any server's documents.
+  if (!inChromium(page)) await frame.getByText('A real document').waitFor();
   check("a document is given to the browser's viewer", true);
 
   // Narrow, with long names, in the past, and with nothing.
@@ -138,7 +141,8 @@ try {
   check('also in the details', await fits());
   await shoot('phone-long-details-light');
   await page.keyboard.press('Escape');
-  await page.goto(`${address}#/folder/inner/empty`);
+  await fetch(`${address}v1/directories/empty`, { method: 'PUT' });
+  await page.goto(`${address}#/empty`);
   await page.getByText('Nothing here yet').waitFor();
   await shoot('phone-empty-light');
   await page.goto(`${address}#/nowhere`);

@@ -1,8 +1,10 @@
 // What the scripts here share: a real browser, and words for promises.
-import { mkdirSync } from 'node:fs';
+import { mkdirSync, readFileSync, readdirSync } from 'node:fs';
+import { dirname, join, relative } from 'node:path';
 import { chromium } from 'playwright-core';
 
 const switches = ['--disable-gpu', '--disable-quic', '--no-first-run', '--disable-background-networking', '--disable-component-update', '--disable-sync'];
+const firefoxUserPrefs = { 'dom.events.testing.asyncClipboard': true }; // scripts may read the clipboard
 
 // The page drops input that comes faster than a person can react, and a script is that fast. So each event of a script seems to
 // come window.pause milliseconds late. A test of that gate sets another pause.
@@ -15,7 +17,7 @@ function pauseBeforeEvents() {
 // its options, and Firefox ESR 153 does not know that command.
 async function launchFirefox(executablePath) {
   const { firefox } = await import('playwright-for-firefox');
-  return firefox.launch({ executablePath, channel: 'moz-firefox' });
+  return firefox.launch({ executablePath, channel: 'moz-firefox', firefoxUserPrefs });
 }
 
 export async function launch(executablePath) {
@@ -30,6 +32,9 @@ export async function launch(executablePath) {
   return browser;
 }
 
+/** Reports whether a page is in Chromium, for a step that Firefox cannot take. */
+export const inChromium = page => page.context().browser().browserType() === chromium;
+
 export const check = (promise, holds) => { if (!holds) throw new Error(`not so: ${promise}`); console.log(`ok ${promise}`); };
 
 // eventually is check of what a server or page is still busy with.
@@ -39,6 +44,38 @@ export const eventually = async (promise, holds) => {
 };
 
 export const rowOf = page => name => page.locator('.row', { has: page.getByRole('link', { name, exact: true }) });
+
+/** Is locator.dblclick(). Firefox takes that for two single clicks, so there the second one is an event of this script's making. */
+export async function clickTwice(locator) {
+  const page = locator.page();
+  if (inChromium(page)) return locator.dblclick();
+  await locator.hover();
+  const { x, y, width, height } = await locator.boundingBox(), middle = [x + width / 2, y + height / 2];
+  await page.mouse.click(...middle);
+  return page.evaluate(middle => { document.elementFromPoint(...middle).dispatchEvent(new MouseEvent('click', { detail: 2, bubbles: true, cancelable: true })); }, middle);
+}
+
+/** Uploads a folder of text files. A script cannot choose a folder in Firefox, so there the page gets the files of such a choice. */
+export function chooseFolder(page, folder) {
+  const input = page.locator('#folder-files');
+  if (inChromium(page)) return input.setInputFiles(folder);
+  const files = readdirSync(folder, { recursive: true, withFileTypes: true }).filter(entry => entry.isFile()).map(({ parentPath, name }) => {
+    const path = join(parentPath, name);
+    return { name, path: relative(dirname(folder), path), text: readFileSync(path, 'utf8') };
+  });
+  return input.evaluate((input, files) => {
+    const chosen = new DataTransfer();
+    for (const { name, path, text } of files) chosen.items.add(Object.defineProperty(new File([text], name), 'webkitRelativePath', { value: path }));
+    input.files = chosen.files;
+    input.dispatchEvent(new Event('change'));
+  }, files);
+}
+
+/** Returns a route's handler that changes a number in the address. Firefox does not follow route.continue({ url }). */
+export const withParameter = (name, value) => async route => {
+  const url = route.request().url().replace(new RegExp(`${name}=\\d+`), `${name}=${value}`);
+  await route.fulfill({ response: await route.fetch({ url }) });
+};
 
 export const shooter = (directory, page) => async name => {
   if (!directory) return;

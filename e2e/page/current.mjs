@@ -3,7 +3,7 @@
 // another database in the place of "work".
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { check, eventually, withPage } from './browser.mjs';
+import { check, chooseFolder, clickTwice, eventually, withPage } from './browser.mjs';
 
 const token = 'the-token-of-this-test', directory = mkdtempSync(`${tmpdir()}/stardust-current-`);
 
@@ -46,7 +46,7 @@ await withPage(async ({ address, context, page, row, button, send, shootAll }) =
   await shows('img[alt=logo]', 7);
   await put('album/a.bmp', picture(20));
   await shows('img[alt=photo]', 20);
-  await row('a.bmp').getByRole('link').dblclick();
+  await clickTwice(row('a.bmp').getByRole('link'));
   await shows('#wide img', 20);
   await put('album/a.bmp', picture(30));
   await shows('#wide img', 30);
@@ -84,7 +84,7 @@ await withPage(async ({ address, context, page, row, button, send, shootAll }) =
   for (const name of ['1', '2', '3', '4', 'inner/5']) writeFileSync(`${directory}/new/${name}`, name);
   const routes = [];
   hold = route => routes.push(route);
-  await page.locator('#folder-files').setInputFiles(`${directory}/new`);
+  await chooseFolder(page, `${directory}/new`);
   await eventually('three files are under way', () => routes.length === 3);
   await post('move', { from: 'tables/new', to: 'tables/renamed' });
   hold = null;

@@ -1,5 +1,5 @@
 // Input that comes too fast does nothing, and other input works at once: node gate.mjs ADDRESS CHROMIUM [SCREENSHOTS]
-import { check, doubleClicker, eventually, withPage } from './browser.mjs';
+import { check, clickTwice, doubleClicker, eventually, inChromium, withPage } from './browser.mjs';
 
 await withPage(async ({ address, page, row, button, said, put, post, text }) => {
   const dialog = page.locator('#dialog'), doubleClick = await doubleClicker(page);
@@ -56,7 +56,7 @@ await withPage(async ({ address, page, row, button, said, put, post, text }) => 
   await button('Move here').click();
   await said('Moved moved to a');
   check('also in the dialog', await text('a/a/moved') === 'x');
-  await row('b').locator('.time').dblclick();
+  await clickTwice(row('b').locator('.time'));
   await row('x').waitFor();
   check('and beside the name, where the details open', page.url().endsWith('#/a/b'));
 
@@ -107,6 +107,7 @@ await withPage(async ({ address, page, row, button, said, put, post, text }) => 
   check('a running action is not begun again, and navigation works meanwhile', tallies === 1);
 
   // A picture that is dragged by a slip. Playwright's own mouse would leave the file out of the drag.
+  if (!inChromium(page)) return;
   await visit('pictures/star.png', 'star.png');
   await page.waitForFunction(() => document.querySelector('.preview img')?.naturalWidth > 0);
   await page.evaluate(() => {

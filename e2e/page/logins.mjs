@@ -1,7 +1,7 @@
 // What a login or a link leaves behind when it ends: node logins.mjs ADDRESS CHROMIUM [SCREENSHOTS]
 // The users ann, who may write to /docs, and bob have the password "correct horse". The file "control" has an
 // address, whose /later sets the server's clock 13 hours on, and whose /narrow confines bob to /pictures.
-import { check, rowOf, withPage } from './browser.mjs';
+import { check, clickTwice, rowOf, withPage } from './browser.mjs';
 
 await withPage(async ({ address, context, page, row, button, said, put, send, shootAll }) => {
   const asBob = { Authorization: `Basic ${btoa('bob:correct horse')}` }, json = { ...asBob, 'Content-Type': 'application/json' };
@@ -66,7 +66,7 @@ await withPage(async ({ address, context, page, row, button, said, put, send, sh
   // Links.
   await put('shared/price.txt', 'the wrong price', asBob);
   await page.goto(`${address}#/shared/price.txt`);
-  await button('Share').dblclick();
+  await clickTwice(button('Share'));
   await page.getByLabel('Expires').selectOption('in an hour');
   await shootAll('share');
   await button('Make link').click();

@@ -1,6 +1,6 @@
 // A directory of a million entries in a real browser: node million.mjs ADDRESS CHROMIUM
 // It says how long things take, and what they cost.
-import { check, launch, rowOf } from './browser.mjs';
+import { check, inChromium, launch, rowOf } from './browser.mjs';
 
 const [address, executablePath] = process.argv.slice(2);
 const browser = await launch(executablePath);
@@ -52,8 +52,10 @@ try {
   await took('it settles', () => page.waitForFunction(() => !document.querySelector('.row.waiting')), 10000);
   check(`few rows are in the document: ${await page.locator('.row').count()}`, await page.locator('.row').count() < 80);
   check(`two requests at a time at most: ${most}`, most <= 2);
-  const used = await heap();
-  check(`its heap is ${used.toFixed(1)} MiB`, used < 64);
+  if (inChromium(page)) {
+    const used = await heap();
+    check(`its heap is ${used.toFixed(1)} MiB`, used < 64);
+  }
   check(`${requests} requests in all`, requests < 150);
   await took("another client's change shows", async () => {
     await scroll(0);

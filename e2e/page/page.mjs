@@ -4,7 +4,7 @@
 // does not.
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { check, eventually, launch, rowOf, shooter } from './browser.mjs';
+import { check, eventually, launch, rowOf, shooter, withParameter } from './browser.mjs';
 import { noise, silence, unzip } from './content.mjs';
 
 const [address, executablePath, shots] = process.argv.slice(2);
@@ -14,7 +14,7 @@ const context = await browser.newContext({ viewport: { width: 1280, height: 800 
 const page = await context.newPage();
 page.setDefaultTimeout(60000);
 const troubles = [];
-page.on('pageerror', error => troubles.push(String(error)));
+page.on('pageerror', error => troubles.push(error.stack));
 page.on('console', message => { if (message.type() === 'error' && !/status of (401|404)/.test(message.text())) troubles.push(message.text()); });
 page.on('request', request => { if (!request.url().startsWith(address) && !/^(data|blob):/.test(request.url())) troubles.push(`it asks ${request.url()}`); });
 
@@ -174,6 +174,18 @@ try {
   await page.getByRole('grid').evaluate(grid => { grid.scrollTop = grid.scrollHeight; });
   await row('0899').waitFor();
   check('the end of a large directory is reached by scrolling', await page.locator('.row').count() < 80);
+  const isActive = name => async () => String(await page.locator('.row.active a').allTextContents()) === name;
+  await row('0899').getByRole('link').click();
+  await page.getByText('Nothing here yet').waitFor();
+  await page.goBack();
+  await eventually('Back returns to the row of the folder that is left', isActive('0899'));
+  await page.getByRole('grid').evaluate(grid => { grid.scrollTop = 0; });
+  for (const name of ['0000-a', '0000-b']) {
+    await put(`many/${name}/file`, 'x');
+    await row(name).waitFor();
+  }
+  await page.getByRole('grid').press('ArrowUp');
+  await eventually("another's changes leave the cursor on its row, also out of view", isActive('0898'));
 
   // The first half of disk.img is its earlier version, and the last quarter is tail.img.
   const disk = noise('disk', 8 << 20);
@@ -183,7 +195,7 @@ try {
   await put('media/backup/copy.img', disk);
   await put('media/quiet.wav', silence(2));
   await page.goto(`${address}#/media`);
-  await page.route(/v1\/sharing\/.*effort=/, route => route.continue({ url: route.request().url().replace(/effort=\d+/, 'effort=1') }), { times: 1 });
+  await page.route(/v1\/sharing\/.*effort=/, withParameter('effort', 1), { times: 1 });
   await row('disk.img').getByRole('link').click();
   await page.getByRole('button', { name: 'Look further' }).click();
   await page.getByText('Compared with 1 earlier version and every other file').waitFor();

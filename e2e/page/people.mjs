@@ -1,13 +1,14 @@
 // Drives the page of a server with users in a real browser:
 //   node people.mjs ADDRESS CHROMIUM LINK-TO-A-FILE LINK-TO-A-DIRECTORY [SCREENSHOTS]
 // The users ann, bob, who may write to /docs, and guest, who may read it, have the password "correct horse".
-import { check, launch, rowOf, shooter } from './browser.mjs';
+import { check, eventually, inChromium, launch, rowOf, shooter } from './browser.mjs';
 
 const [address, executablePath, file, directory, shots] = process.argv.slice(2);
 const browser = await launch(executablePath);
 let page;
 const fresh = async where => {
-  page = await (await browser.newContext({ viewport: { width: 1100, height: 760 }, permissions: ['clipboard-read', 'clipboard-write'] })).newPage();
+  page = await (await browser.newContext({ viewport: { width: 1100, height: 760 } })).newPage();
+  if (inChromium(page)) await page.context().grantPermissions(['clipboard-read', 'clipboard-write']); // Firefox has a preference instead
   page.setDefaultTimeout(60000);
   await page.goto(where);
 };
@@ -27,7 +28,7 @@ try {
   await logIn('ann', 'wrong password');
   await page.getByText('wrong user name or password').waitFor();
   check('a wrong password is told', true);
-  await logIn('ann', 'correct horse');
+  await logIn('ann ', 'correct horse'); // a pasted name may end in a space
   await row('docs').waitFor();
   check('ann is in', await page.getByRole('button', { name: 'Upload', exact: true }).isVisible());
   await row('readme.txt').getByRole('button').click();
@@ -41,8 +42,12 @@ try {
   await page.keyboard.press('Control+c');
   check('Ctrl+C copies all of it', await clipboard() === shown);
   await page.evaluate(() => navigator.clipboard.writeText(''));
-  await page.locator('#dialog').getByRole('button', { name: 'Copy' }).click();
+  await page.keyboard.press('Enter');
   await button('Copied').waitFor();
+  check('so does Enter, which leaves the link on the screen', await clipboard() === shown && await offered() === shown);
+  await page.evaluate(() => navigator.clipboard.writeText(''));
+  await button('Copied').click();
+  await eventually('and so does the button', async () => await clipboard() === shown);
   const link = await clipboard();
   await shoot('share');
   await button('Done').click();

@@ -1,6 +1,6 @@
 // An action on all results of a search touches exactly those files: node results.mjs ADDRESS CHROMIUM [SCREENSHOTS]
 import { readFileSync } from 'node:fs';
-import { check, withPage } from './browser.mjs';
+import { check, withPage, withParameter } from './browser.mjs';
 
 const photos = Array.from({ length: 12 }, (_, i) => ({
   path: `photos/${['Rome', 'Oslo', 'Rome/Forum'][i % 3]}/IMG_${i}.jpg`,
@@ -171,7 +171,7 @@ await withPage(async ({ address, page, row, button, said, put, post, send, shoot
   // After a commit, one selected row does not make the page read all results.
   for (let i = 0; i < 256; i++) await put(`many/${i} row`, 'x');
   // Short answers make these few files take several requests, as thousands would.
-  await page.route(/\/v1\/search\/many/, route => route.continue({ url: route.request().url().replace(/limit=\d+/, 'limit=200') }));
+  await page.route(/\/v1\/search\/many/, withParameter('limit', 200));
   await page.goto(`${address}#/many?search=row`);
   await page.locator('#totals').getByText('256 found').waitFor();
   await page.locator('#rows input').first().check();

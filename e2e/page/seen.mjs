@@ -1,5 +1,5 @@
 // A button acts on what the screen showed: node seen.mjs ADDRESS CHROMIUM [SCREENSHOTS]
-import { check, eventually, withPage } from './browser.mjs';
+import { check, eventually, inChromium, withPage } from './browser.mjs';
 
 await withPage(async ({ address, page, row, button, said, put, post, send, text, shootAll }) => {
   const dialog = page.locator('#dialog'), list = page.locator('#list');
@@ -63,10 +63,16 @@ await withPage(async ({ address, page, row, button, said, put, post, send, text,
     await page.getByLabel('Name of the new folder').fill('filed');
     await button('Move here').click();
   };
-  await page.route('**/v1/move-into', async route => { // as a browser does if the answer is lost
-    await route.fetch();
-    await route.continue();
-  }, { times: 1 });
+  await page.evaluate(() => { // the next move is sent twice, as a browser does if the answer is lost
+    const { fetch } = window;
+    window.fetch = async (url, options) => {
+      if (url.endsWith('/v1/move-into')) {
+        window.fetch = fetch;
+        await fetch(url, options);
+      }
+      return fetch(url, options);
+    };
+  });
   await moveToNew('z');
   await said('Moved z');
   check('a new folder needs no Enter, and a move may arrive twice', await text('d/filed/z') === 'e');
@@ -94,6 +100,7 @@ await withPage(async ({ address, page, row, button, said, put, post, send, text,
   await page.getByText('2 files uploaded').waitFor();
   check('the same content replaces nothing', await page.getByText('It had this content already').count() === 2);
 
+  if (!inChromium(page)) return; // Firefox keeps no % in the name of a download
   await put(`renamed/${encodeURIComponent('Annual%20Report.txt')}`, 'x');
   await button('Details of Annual%20Report.txt').click();
   const [download] = await Promise.all([page.waitForEvent('download'), button('Download', '#panel').click()]);

@@ -4,6 +4,7 @@ import { createHash, randomBytes } from 'node:crypto';
 import { mkdtempSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { check, eventually, launch, rowOf, shooter } from './browser.mjs';
+import { relay } from './relay.mjs';
 
 const [address, executablePath, shots] = process.argv.slice(2);
 const directory = mkdtempSync(`${tmpdir()}/stardust-uploads-`);
@@ -13,28 +14,26 @@ const page = await context.newPage();
 page.setDefaultTimeout(60000);
 const row = rowOf(page), shoot = shooter(shots, () => page);
 
-const content = randomBytes(9 << 20);
+// The browser counts what the sockets' buffers hold as sent, so a file must be much larger than those.
+const content = randomBytes(24 << 20);
 // A path is handed to the browser in no time; the bytes themselves would take seconds.
 const named = name => { writeFileSync(`${directory}/${name}`, content); return `${directory}/${name}`; };
 const file = named('large.bin');
 const stored = async path => createHash('sha256').update(Buffer.from(await (await fetch(`${address}v1/files/${path}`)).arrayBuffer())).digest('hex');
 const wanted = createHash('sha256').update(content).digest('hex');
 const list = async () => (await fetch(`${address}v1/uploads`)).json();
-const network = await context.newCDPSession(page);
-await network.send('Network.enable');
-const slow = async bytes => {
-  await network.send('Network.emulateNetworkConditions', { offline: false, latency: 0, downloadThroughput: -1, uploadThroughput: bytes });
-};
-const begun = path => page.waitForFunction(path => document.querySelector(`progress[aria-label="Upload of ${path}"]`)?.value > 0.15, path);
+const network = await relay(address), slow = 1 << 20;
+const begun = path => page.waitForFunction(path => document.querySelector(`progress[aria-label="Upload of ${path}"]`)?.value > 0.05, path);
 
 try {
-  await page.goto(address);
+  await page.goto(network.address);
   await row('docs').waitFor();
-  await slow(4 << 20);
+  network.limit(slow);
   await page.locator('#file').setInputFiles(file);
   await begun('large.bin');
   await page.reload();
-  await page.getByText(/ of 9\.0 MiB arrived/).waitFor();
+  network.limit(Infinity);
+  await page.getByText(/ of 24\.0 MiB arrived/).waitFor();
   const [left] = await list();
   check(`a reload in the middle keeps what had arrived (${left.offset} bytes)`, left.offset > 0 && left.offset < content.length);
   check('nothing of it is a file yet', (await fetch(`${address}v1/files/large.bin`)).status === 404);
@@ -48,7 +47,6 @@ try {
   await page.getByText('is another file').waitFor();
   check('another file does not continue it', (await list()).length === 1);
 
-  await slow(-1);
   let sent = 0;
   page.on('request', request => { if (request.method() === 'PATCH') sent = Number(request.headers()['upload-offset']); });
   chooser = page.waitForEvent('filechooser');
@@ -59,17 +57,19 @@ try {
   check('nothing is left unfinished', (await list()).length === 0);
 
   // A network that is away for a while.
-  await slow(4 << 20);
+  network.limit(slow);
   await page.locator('#file').setInputFiles(named('away.bin'));
   await begun('away.bin');
   await context.setOffline(true);
+  network.stop();
   await page.waitForTimeout(700);
-  await slow(-1);
+  network.limit(Infinity);
+  network.start();
   await context.setOffline(false);
   await row('away.bin').waitFor();
   check('an upload goes on by itself after the network was away', await stored('away.bin') === wanted);
 
-  await slow(4 << 20);
+  network.limit(slow);
   await page.locator('#file').setInputFiles(named('canceled.bin'));
   await begun('canceled.bin');
   await page.getByRole('button', { name: 'Cancel canceled.bin' }).click();
@@ -80,7 +80,7 @@ try {
   // Several at once.
   const several = ['one', 'two', 'three', 'four'].map(named);
   await page.locator('#file').setInputFiles(several);
-  await page.getByText(/0 of 4 files · .* of 36\.0 MiB · [\d.]+ .iB\/s · \d+ (s|min) left/).waitFor();
+  await page.getByText(/0 of 4 files · .* of 96\.0 MiB · [\d.]+ .iB\/s · \d+ (s|min) left/).waitFor();
   check('the total and the rate are told', true);
   await shoot('upload-total');
   check('leaving is warned of', await page.evaluate(() => !dispatchEvent(new Event('beforeunload', { cancelable: true }))));
@@ -88,7 +88,7 @@ try {
   await page.getByText('0 files uploaded').waitFor();
   await eventually('all are canceled at once', async () => (await list()).length === 0 && (await fetch(`${address}v1/files/four`)).status === 404);
 
-  await slow(-1);
+  network.limit(Infinity);
   writeFileSync(`${directory}/small`, 'x');
   for (const name of ['one', 'small']) utimesSync(`${directory}/${name}`, 1e9, 1e9);
   await page.locator('#file').setInputFiles([`${directory}/one`, `${directory}/small`]);
@@ -101,5 +101,6 @@ try {
   process.exitCode = 1;
 } finally {
   await browser.close();
+  network.stop();
   rmSync(directory, { recursive: true });
 }
