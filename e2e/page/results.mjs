@@ -182,6 +182,7 @@ await withPage(async ({ address, page, row, button, said, put, post, send, shoot
     await page.locator('#totals').getByText(`${total} found`).waitFor();
   }
   check('the selection stays, and costs no further request', await page.locator('#how-many').textContent() === '1 selected' && continued.length === 0);
+  await page.unrouteAll({ behavior: 'wait' }); // a handler fails if the browser closes during its request
 
   // "Undoing…" stays for as long as the undo takes.
   await page.clock.install();
