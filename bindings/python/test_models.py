@@ -56,6 +56,16 @@ def test_removed_checkpoints_expire_but_a_backup_does_not(db, tmp_path):
     assert stored() == 1
 
 
+def test_the_backup_of_a_folder_that_never_changes_outlasts_its_removal(db, tmp_path):
+    photos = folder(tmp_path / "photos", file=os.urandom(10_000))
+    db.import_(photos, "/backup")
+    assert "revision" not in db.import_(photos, "/backup")
+    db.rmtree("/backup")
+    db.write_bytes("/later", b"")
+    db.forget(keep_last=1)
+    assert db.info()["payloadBytes"] >= 10_000
+
+
 def test_an_exact_copy_leaves_no_old_shard(db):
     db.write_bytes("/prod/model", b"old")
     db.write_bytes("/best/shard", b"new")

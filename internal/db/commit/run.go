@@ -188,14 +188,21 @@ func (r *Run) Finish(ctx context.Context) (int64, error) {
 	}
 	if info.Commits == 0 {
 		needed := false
+		var repeats map[string]string
 		err := r.queue.catalog.Read(ctx, catalog.LatestRevision, func(v *catalog.View) error {
 			completes, errCompletes := r.completesInterruptedRun(v)
 			due, errDue := r.seriesNeedsRecord(v)
+			var errRepeats error
+			repeats, errRepeats = tree.RepeatSettings(v, info.Destinations)
 			needed = completes || due
-			return cmp.Or(errCompletes, errDue)
+			return cmp.Or(errCompletes, errDue, errRepeats)
 		})
-		if err != nil || !needed {
+		if err != nil {
 			return 0, err
+		}
+		if !needed {
+			r.queue.trySetSettings(ctx, repeats)
+			return 0, nil
 		}
 	}
 	return r.queue.Commit(context.WithValue(ctx, runKey{}, r), Write{Plan: func(p *Plan) error {
@@ -203,6 +210,19 @@ func (r *Run) Finish(ctx context.Context) (int64, error) {
 		p.forcesRunInfo = true
 		return nil
 	}})
+}
+
+// trySetSettings ignores errors, such as that of a full disk, since the next unchanged import tries again.
+func (q *Queue) trySetSettings(ctx context.Context, settings map[string]string) {
+	if len(settings) == 0 {
+		return
+	}
+	_ = q.WriteLocal(ctx, false, func(tx *catalog.Tx) (err error) {
+		for name, value := range settings {
+			err = cmp.Or(err, tx.SetSetting(name, value))
+		}
+		return err
+	})
 }
 
 // completesInterruptedRun reports whether this run, once it is finished, makes up for an earlier run that was

@@ -13,6 +13,38 @@ import (
 // is the id of the last run into that directory. Retention then lets that run expire, if it was the only one.
 const removedPrefix = "stardust/removed/"
 
+// An import that changes nothing makes no commit, so the history shows one run for the nightly backup of a folder that never
+// changes. A setting with this prefix and the path's key tells the two apart. Its value is the id of the run that was repeated.
+const repeatedPrefix = "repeated/"
+
+// lastRunInto returns the id of the last run into the path with a key, or nothing. isRepeated is true if this file has
+// recorded a later import that changed nothing.
+func lastRunInto(v *catalog.View, key retain.Key) (id string, isRepeated bool, _ error) {
+	last, err := v.Annotation(runPrefix + string(key))
+	if err != nil || last.Value == nil {
+		return "", false, err
+	}
+	run, _ := ParseRunInfo(last.Value) // a damaged mark has no id
+	repeated, err := v.Setting(repeatedPrefix + string(key))
+	return run.ID, repeated == run.ID, err
+}
+
+// RepeatSettings returns the settings, by name, that record an import which has changed nothing in its destinations.
+func RepeatSettings(v *catalog.View, destinations []string) (map[string]string, error) {
+	settings := make(map[string]string)
+	for _, path := range destinations {
+		key := retain.PathKey(path)
+		id, isRepeated, err := lastRunInto(v, key)
+		if err != nil {
+			return nil, err
+		}
+		if id != "" && !isRepeated {
+			settings[repeatedPrefix+string(key)] = id
+		}
+	}
+	return settings, nil
+}
+
 // RemovalAnnotations returns the annotations for a commit with some facts, by name. The view is of the state before it.
 func RemovalAnnotations(v *catalog.View, facts []catalog.Fact) (annotations map[string][]byte, _ error) {
 	paths := map[int64]string{catalog.Root: ""}
@@ -24,19 +56,16 @@ func RemovalAnnotations(v *catalog.View, facts []catalog.Fact) (annotations map[
 		if err != nil {
 			return nil, err
 		}
-		key := string(retain.PathKey(path))
-		last, err := v.Annotation(runPrefix + key)
+		key := retain.PathKey(path)
+		id, isRepeated, err := lastRunInto(v, key)
 		if err != nil {
 			return nil, err
 		}
-		if last.Value == nil {
-			continue
-		}
-		if run, bad := ParseRunInfo(last.Value); bad == nil {
+		if id != "" && !isRepeated {
 			if annotations == nil {
 				annotations = make(map[string][]byte)
 			}
-			annotations[removedPrefix+key] = []byte(`"` + run.ID + `"`)
+			annotations[removedPrefix+string(key)] = []byte(`"` + id + `"`)
 		}
 	}
 	return annotations, nil

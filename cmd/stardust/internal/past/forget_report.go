@@ -88,7 +88,8 @@ func (f *forgetCommand) reportPile(e *cli.Env, all []stardust.Series, pile stard
 	if len(ids) > maxListed && others <= 1 { // the one that has followed them begins again with its next run
 		ids = []string{pile.Destination}
 	}
-	e.Warn("If one of them is the only backup of something, first keep it with %s. If they are one job, add --series NAME to its import. Then let them expire with: %s",
+	e.Warn("If one of them is the only backup of something, first keep it with %s. If they are one job, add --series NAME to its import. "+
+		"Newer runs of any job can expire a series that has ended, so wait until that job has the backups that you need. Then end them with: %s",
 		ui.Command("tag", f.file, "NAME", "--at", "REVISION"), f.commandLineWith("--end-series", ids...))
 }
 

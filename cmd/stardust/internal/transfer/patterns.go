@@ -257,7 +257,7 @@ func (l *sourceList) patternsFor(t *ui.Terminal, s *stardust.ImportSource, top *
 		if one.full != nil && top.MeansInside(one.text) {
 			lines, one.applies = append(lines, one.text), true
 			l.doubts = append(l.doubts, one.describe(fmt.Errorf("pattern %s: with --into this is a full path, which does not exist, so %s was left out instead; "+
-				"write .%[1]s for that, or the full path of what you mean", one.text, ui.Quote(filepath.Join(s.Local, one.text)))))
+				"write .%[1]s for that, or else remove the pattern", one.text, ui.Quote(filepath.Join(s.Local, one.text)))))
 			continue
 		}
 		within, itself := one.resolveInSource(top, names)
