@@ -14,13 +14,14 @@ import (
 // An epoch of a training job reads many small files in random order, and would wait a round trip for each. So once a few
 // chunks of a pack were missed, the rest of that pack is fetched in the background, within three bounds:
 //
-//   - A process fetches at most three times what it has read, plus one pack. So a sparse sample stays cheap.
+//   - A process fetches at most six times what it has read, plus one pack. So a sparse sample stays cheap, and an epoch waits for
+//     about a sixth of its samples.
 //   - It fetches at most half of the cache's limit, since more would evict what is still to be read.
 //   - It fetches one pack at a time, so that the workers of a job seldom fetch the same one.
 
 const (
 	missesForPack     = 3
-	fetchedPerReadMax = 3
+	fetchedPerReadMax = 6
 )
 
 // epoch decides when a whole pack is fetched. It may be used concurrently.
