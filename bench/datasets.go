@@ -115,10 +115,14 @@ func datasets(b *bench) error {
 	})
 }
 
-// measureAll has each tool publish its data, and warm the machine "reader" with one job. It then adds the rows of some jobs.
+// measureAll has each tool publish its data, and warm the machine "reader" with one job, if that is named. It then adds the rows
+// of some jobs.
 func (r *datasetsRun) measureAll(tools []string, warming string, jobs []datasetJob) error {
 	for _, tool := range tools {
 		for _, job := range []datasetJob{{op: "publish", machine: "writer"}, {op: warming, machine: "reader"}} {
+			if job.op == "" {
+				continue
+			}
 			if _, err := r.step(tool, job, new(string)).run(); err != nil {
 				return err
 			}

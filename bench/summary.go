@@ -19,6 +19,7 @@ const (
 	summaryChart  = "docs/benchmarks.svg"
 	summaryPage   = "README.md"
 	summaryBegin  = "<!-- results: written by go run ./bench -summary -->\n"
+	modelsBegin   = "<!-- results for models: written by go run ./bench -summary -->\n"
 )
 
 // headline is a row of the page that the README quotes.
@@ -80,6 +81,15 @@ func (h headline) compare(page string) (c comparison, err error) {
 
 // figure returns the time with which a cell of the headline's row begins.
 func (h headline) figure(page, column string) (seconds float64, _ error) {
+	figures, err := h.figures(page, column)
+	if err != nil {
+		return 0, err
+	}
+	return figures[0] * h.unit, nil
+}
+
+// figures returns the numbers in a cell of the headline's row, of which there is at least one.
+func (h headline) figures(page, column string) (all []float64, _ error) {
 	var header []string
 	for line := range strings.Lines(page) {
 		cells := strings.Split(strings.Trim(line, "| \n"), " | ")
@@ -92,11 +102,18 @@ func (h headline) figure(page, column string) (seconds float64, _ error) {
 		if at < 0 || at >= len(cells) || header[0] != h.table || cells[0] != h.row {
 			continue
 		}
-		first, _, _ := strings.Cut(strings.NewReplacer(",", "", ";", " ").Replace(cells[at]), " ")
-		value, err := strconv.ParseFloat(first, 64)
-		return value * h.unit, err
+		for word := range strings.FieldsSeq(strings.NewReplacer(", ", " ", ";", "", ",", "", "(", "", ")", "").Replace(cells[at])) {
+			value, err := strconv.ParseFloat(word, 64)
+			if err != nil {
+				return nil, err
+			}
+			all = append(all, value)
+		}
+		if all != nil {
+			return all, nil
+		}
 	}
-	return 0, fmt.Errorf("%s has no table %q with the row %q and the column %q", summarySource, h.table, h.row, column)
+	return nil, fmt.Errorf("%s has no table %q with the row %q and the column %q", summarySource, h.table, h.row, column)
 }
 
 // summarize returns the new content of the README and the chart, by their paths below root.
@@ -114,12 +131,49 @@ func summarize(root string) (map[string]string, error) {
 		}
 		all = append(all, c)
 	}
-	before, rest, _ := strings.Cut(string(readme), summaryBegin)
+	models, errModels := modelsTable(string(page))
+	text, errFirst := withResults(string(readme), modelsBegin, models)
+	text, errSecond := withResults(text, summaryBegin, summaryTable(all))
+	if err := cmp.Or(errModels, errFirst, errSecond); err != nil {
+		return nil, err
+	}
+	return map[string]string{summaryPage: text, summaryChart: chart(all)}, nil
+}
+
+// withResults replaces what the README has between a marker and the end of its results.
+func withResults(readme, begin, results string) (string, error) {
+	before, rest, _ := strings.Cut(readme, begin)
 	_, after, found := strings.Cut(rest, endMarker)
 	if !found {
-		return nil, fmt.Errorf("%s lacks the markers of its results", summaryPage)
+		return "", fmt.Errorf("%s lacks the marker %q, or the end of its results", summaryPage, begin)
 	}
-	return map[string]string{summaryPage: before + summaryBegin + "\n" + summaryTable(all) + "\n" + endMarker + after, summaryChart: chart(all)}, nil
+	return before + begin + "\n" + results + "\n" + endMarker + after, nil
+}
+
+// modelsTable quotes the times and the traffic of the case models, with both peers.
+func modelsTable(page string) (string, error) {
+	var out strings.Builder
+	out.WriteString("| Task | Stardust | Plain S3 | DVC |\n|---|---|---|---|\n")
+	for _, h := range []headline{
+		{task: "Save a model", row: "1 Gbit/s, weights: save"},
+		{task: "Save it with a tenth changed", row: "1 Gbit/s, weights: save with a tenth changed"},
+		{task: "Load it on a new machine", row: "1 Gbit/s, weights: load"},
+		{task: "Load it again", row: "1 Gbit/s, weights: load again"},
+		{task: "Read 2,000 samples in a shuffled order, on a fast line", row: "no limit, 2,000 samples: a shuffled epoch"},
+		{task: "Save the model on a fast line", row: "no limit, weights: save"},
+	} {
+		h.table = modelsHeading
+		out.WriteString("| " + h.task)
+		for _, tool := range []string{"Stardust", "obstore", "DVC"} {
+			figures, err := h.figures(page, tool)
+			if err != nil {
+				return "", err
+			}
+			fmt.Fprintf(&out, " | %.1f s, %.0f MB", figures[0]/1e3, figures[len(figures)-1])
+		}
+		out.WriteString(" |\n")
+	}
+	return out.String(), nil
 }
 
 func writeSummary() error {
