@@ -103,11 +103,9 @@ func (h headline) figures(page, column string) (all []float64, _ error) {
 			continue
 		}
 		for word := range strings.FieldsSeq(strings.NewReplacer(", ", " ", ";", "", ",", "", "(", "", ")", "").Replace(cells[at])) {
-			value, err := strconv.ParseFloat(word, 64)
-			if err != nil {
-				return nil, err
+			if value, err := strconv.ParseFloat(word, 64); err == nil {
+				all = append(all, value)
 			}
-			all = append(all, value)
 		}
 		if all != nil {
 			return all, nil
