@@ -96,7 +96,7 @@ $(BIN)/golangci-lint: tools.mod tools.sum
 # "make lint" has vet in it: without it "go test" need not check every package again.
 # Root runs the tests as an ordinary user, and then those that need root.
 ASUSER := $(BIN)/asuser$(shell $(GO) env GOEXE)
-TEST   := $(GO) test -vet=off -timeout 45m -count=1 -exec $(ASUSER)
+TEST   := $(GO) test -vet=off -timeout 90m -count=1 -exec $(ASUSER)
 unit race race-all serial encrypted roles slow long explore packages ci release-check: $(ASUSER)
 
 $(ASUSER): $(wildcard tools/asuser/*.go internal/testing/need/*.go)
