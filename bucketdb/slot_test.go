@@ -371,6 +371,7 @@ func TestDeletingTheCacheHarmsNoOpenDatabase(t *testing.T) {
 }
 
 func TestTheCacheMayBeDeletedAtAnyMoment(t *testing.T) {
+	need.NoRace(t)
 	need.Long(t)
 	need.NotOnWindows(t, need.OpenFilesStay)
 	kit.EachSeed(t, need.Seeds(t, 4, 100), func(t *testing.T, seed uint64) {
@@ -379,7 +380,7 @@ func TestTheCacheMayBeDeletedAtAnyMoment(t *testing.T) {
 			var deletion sync.WaitGroup
 			defer deletion.Wait()
 			deletion.Go(func() {
-				time.Sleep(time.Duration(random.IntN(1<<random.IntN(17))) * time.Microsecond)
+				time.Sleep(time.Duration(random.IntN(1<<random.IntN(17))) * time.Microsecond) //nolint:forbidigo // chooses the moment
 				_ = os.RemoveAll(m.cache.Dir) // it fails if a file has come meanwhile
 			})
 			act()

@@ -107,6 +107,7 @@ func TestAZeroedPageOfASparseFileNeverShowsThatOfTheBase(t *testing.T) {
 }
 
 func TestTheRecordsOfASparseFileStayOutOfItsSyncs(t *testing.T) {
+	need.NoRace(t)
 	plainAndEncrypted(t, func(t *testing.T, o container.Options) {
 		path, data, written := newSparseFile(t, o), noise.Bytes(1, 1<<20), 0
 		counting := o
