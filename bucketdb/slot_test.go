@@ -381,7 +381,7 @@ func TestTheCacheMayBeDeletedAtAnyMoment(t *testing.T) {
 			defer deletion.Wait()
 			deletion.Go(func() {
 				time.Sleep(time.Duration(random.IntN(1<<random.IntN(17))) * time.Microsecond) //nolint:forbidigo // chooses the moment
-				_ = os.RemoveAll(m.cache.Dir) // it fails if a file has come meanwhile
+				_ = os.RemoveAll(m.cache.Dir)                                                 // it fails if a file has come meanwhile
 			})
 			act()
 		}
