@@ -79,6 +79,13 @@ func TestThePackageForNode(t *testing.T) {
 			t.Errorf("npm installed %q: %v", libraries, err)
 		}
 	})
+	t.Run("opens a bucket", func(t *testing.T) {
+		u := install(t, published, "stardustdb")
+		url := u.newBucket()
+		u.run(node, "store.mjs", "in", "out", url)
+		u.wantCopy("out")
+		u.wantInBucket(url)
+	})
 	t.Run("converts 5,000 uploads with child processes", func(t *testing.T) {
 		u := install(t, published, "stardustdb")
 		u.env = append(u.env, "PATH=/usr/bin:/bin") // for the converter

@@ -25,6 +25,10 @@ func TestTheWheelWorksOnTheOldestAndTheNewestPython(t *testing.T) {
 			u.run(python, "store.py", "in", "out")
 			u.wantCopy("out")
 
+			url := u.newBucket()
+			u.run(python, "store.py", "in", "out", url)
+			u.wantInBucket(url)
+
 			kit.Run(t, exec.Command("sh", "-c", `cp ../../bindings/python/test_*.py "$0"`, u.dir))
 			u.run(python, "-m", "unittest", "test_stardust", "test_files", "test_cleanup", "test_transactions", "test_turns", "test_aio", "test_workers", "test_find")
 		})
