@@ -151,6 +151,7 @@ func (r *Replica) closeCached() error {
 	}
 	if r.slot != nil {
 		r.slot.release()
+		r.slot.place.RemoveAbandoned()
 	}
 	if r.hasTemporaryCache {
 		return os.RemoveAll(r.options.Cache.root())

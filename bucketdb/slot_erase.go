@@ -24,7 +24,7 @@ import (
 //  1. It raises the machine's mark. Until they have caught up, other processes then store nothing more, and withdraw what they
 //     were storing.
 //  2. It deletes every base and slot from before the purge, also those in use, and its own. Their processes go on with files
-//     that have no name.
+//     that have no name. Windows keeps such files, so there the last process that closes one deletes it.
 //  3. It deletes the cached packs that have other chunks than the database's.
 //
 // The next base is made without the purged bytes.
@@ -38,7 +38,8 @@ func (u *slotUpkeep) sweep(ctx context.Context) (left []engine.Copy, err error) 
 		return nil, err
 	}
 	content, copies := u.place.Content(u.identity), u.copiesBefore(ctx, purge)
-	isNews := packcache.LastPurge(content) != purge || slices.ContainsFunc(copies, func(r cachedir.Replica) bool { return !r.IsSetAside() })
+	isInService := func(r cachedir.Replica) bool { return slices.Contains(inService(), r.Kind) }
+	isNews := packcache.LastPurge(content) != purge || slices.ContainsFunc(copies, isInService)
 	if isNews {
 		packcache.ForgetPurge(content) // so that another process finishes an interrupted sweep
 		if err := u.mark.Raise(); err != nil {
@@ -61,7 +62,7 @@ func (u *slotUpkeep) sweep(ctx context.Context) (left []engine.Copy, err error) 
 func (u *slotUpkeep) copiesBefore(ctx context.Context, purge int64) (copies []cachedir.Replica) {
 	for _, place := range u.cache.allLocations() {
 		place.RemoveAbandoned()
-		for _, r := range place.Replicas(append(inService(), cachedir.Lost, cachedir.OtherCopy)...) {
+		for _, r := range place.Replicas(append(inService(), cachedir.Lost, cachedir.OtherCopy, cachedir.Removed)...) {
 			if r.Purge == purge {
 				continue
 			}
@@ -82,8 +83,18 @@ func mayRemove(r cachedir.Replica) bool {
 
 // removeCopies deletes the replicas whose commits the bucket has, and returns the others.
 func (u *slotUpkeep) removeCopies(ctx context.Context, copies []cachedir.Replica) (left []engine.Copy) {
+	remove := func(r cachedir.Replica) {
+		isOwn := r.Dir == u.own.Dir || u.own.IsOver(r) // what stays of those goes when this process closes them
+		if r.Remove() != nil && !isOwn {
+			left = append(left, engine.Copy{Path: r.Dir, IsInUse: true})
+		}
+	}
 	var removable []cachedir.Replica
 	for _, r := range copies {
+		if r.Kind == cachedir.Removed {
+			remove(r)
+			continue
+		}
 		if !mayRemove(r) {
 			left = append(left, engine.Copy{Path: r.Dir})
 			continue
@@ -107,8 +118,8 @@ func (u *slotUpkeep) removeCopies(ctx context.Context, copies []cachedir.Replica
 		if v.isLastCopy || v.err != nil {
 			keepContent(v.Replica)
 			left = append(left, engine.Copy{Path: v.Dir})
-		} else if v.Remove() != nil {
-			left = append(left, engine.Copy{Path: v.Dir, IsInUse: true})
+		} else {
+			remove(v.Replica)
 		}
 	}
 	return left

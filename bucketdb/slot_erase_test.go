@@ -12,6 +12,7 @@ import (
 	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/internal/base/system"
 	"github.com/stardustdb/stardust/internal/testing/kit"
+	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 	"github.com/stardustdb/stardust/objectstore/memory"
 )
@@ -32,6 +33,7 @@ func (m *slotMachine) erase(r *Replica, number int) (*stardust.EraseReport, erro
 }
 
 func TestAnEraseReachesOtherSpellingsAndOpenDatabases(t *testing.T) {
+	need.NotOnWindows(t, need.OpenFilesStay)
 	m := newSlotMachine(t, 2)
 	spelled := *m
 	spelled.cache.URL += "?another=spelling"
@@ -50,6 +52,28 @@ func TestAnEraseReachesOtherSpellingsAndOpenDatabases(t *testing.T) {
 	m.read(open, 1, 1)
 	if must(t, open.Close()); m.has(0) {
 		t.Error("the cache has the erased file, although all have closed it")
+	}
+}
+
+// Unlike the tests of a slotMachine, this one is quick enough for Wine, where open files cannot be deleted.
+func TestTheCacheLacksAnErasedNameOnceTheEraserHasClosed(t *testing.T) {
+	const secret = "a-secret-name"
+	b := newCachedBucket(t, secret, "other")
+	m := &slotMachine{T: t, cache: *b.cache}
+	eraser := b.open(false)
+	report, err := eraser.Erase(t.Context(), secret, nil)
+	if must(t, err, eraser.Close()); len(report.Stays) != 0 {
+		t.Errorf("the erase lists %+v", report.Stays)
+	}
+	m.eachFile(func(path string, _ fs.FileInfo) {
+		if data, _ := os.ReadFile(path); bytes.Contains(data, []byte(secret)) {
+			t.Errorf("%s has the name", path)
+		}
+	})
+	next := b.open(true)
+	defer next.Close()
+	if b.mustHave(next.DB, "other"); next.Cloned {
+		t.Error("the eraser has left no base")
 	}
 }
 

@@ -96,7 +96,7 @@ func (s *slot) retire(ctx context.Context, current *stardust.DB, replicas []cach
 			return v.err
 		}
 		if !v.isLastCopy || slices.ContainsFunc(aside, func(r cachedir.Replica) bool { return r.IsOver(v.Replica) }) {
-			_ = v.Remove() // Windows keeps a base that a slot has open, and a later process tries again
+			_ = v.Remove() // what stays is deleted later
 			continue
 		}
 		if v.isOtherDatabase {

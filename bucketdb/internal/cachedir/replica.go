@@ -30,7 +30,12 @@ const (
 	// OtherCopy is set aside, since it belongs to another copy of the bucket, as when backup disks take turns at one path.
 	// That looks like lost commits until the bucket matches a replica that was set aside.
 	OtherCopy Kind = "copy"
+	// Removed is a replica of any kind whose files have outlasted [Replica.Remove], as open files do on Windows. Its directory
+	// keeps its name, and a file beside it marks it.
+	Removed Kind = "removed"
 )
+
+const removedSuffix = ".removed"
 
 // Replica is a directory with one database file. Its name is never used again.
 type Replica struct {
@@ -65,8 +70,13 @@ func ReplicaAt(path string) (Replica, bool) {
 // Replicas returns the location's replicas of some kinds, those that have come furthest first. Slots precede an equal base.
 func (l Location) Replicas(kinds ...Kind) (all []Replica) {
 	progress := make(map[Replica]int64)
-	for _, name := range slices.Backward(namesIn(string(l))) {
-		if r := parseReplica(l.Join(name)); slices.Contains(kinds, r.Kind) && filepath.Ext(name) == "" {
+	names := namesIn(string(l))
+	for _, name := range slices.Backward(names) {
+		r := parseReplica(l.Join(name))
+		if _, isRemoved := slices.BinarySearch(names, name+removedSuffix); isRemoved {
+			r.Kind = Removed
+		}
+		if slices.Contains(kinds, r.Kind) && filepath.Ext(name) == "" {
 			all, progress[r] = append(all, r), r.Progress()
 		}
 	}
@@ -104,8 +114,11 @@ func (l Location) NewUnfinished() (_ Replica, end func(), _ error) {
 	}, err
 }
 
-// RemoveAbandoned deletes the unfinished replicas of processes that were killed.
+// RemoveAbandoned deletes the unfinished replicas of processes that were killed, and what is left of removed ones.
 func (l Location) RemoveAbandoned() {
+	for _, r := range l.Replicas(Removed) {
+		_ = r.Remove() // the last process that has it open tries again
+	}
 	for _, r := range l.Replicas(Unfinished) {
 		if unlock, err := r.TryLock(); err == nil {
 			_ = r.Remove() // the next process tries again
@@ -146,8 +159,17 @@ func (r Replica) SetAside(as Kind, identity string) (Replica, error) {
 // IsSetAside reports whether the replica is of the kind Lost or OtherCopy.
 func (r Replica) IsSetAside() bool { return r.Kind == Lost || r.Kind == OtherCopy }
 
-// Remove deletes the replica. A process that has a slot open goes on with files that have no name.
-func (r Replica) Remove() error { return os.RemoveAll(r.Dir) }
+// Remove deletes the replica. A process that has a slot open goes on with files that have no name. Where that is
+// impossible, Remove returns an error, and the replica is of the kind Removed until [Location.RemoveAbandoned] deletes it.
+func (r Replica) Remove() error {
+	err := os.RemoveAll(r.Dir)
+	if err == nil {
+		_ = os.Remove(r.Dir + removedSuffix) // it is rarely there
+	} else if r.Kind != Whole { // whose name may be used again
+		_ = os.WriteFile(r.Dir+removedSuffix, nil, 0o600) // without it, the replica is checked before its next use
+	}
+	return err
+}
 
 // Location returns the directory that has the replica.
 func (r Replica) Location() Location { return Location(filepath.Dir(r.Dir)) }
@@ -155,10 +177,11 @@ func (r Replica) Location() Location { return Location(filepath.Dir(r.Dir)) }
 // Path returns the path of the database file.
 func (r Replica) Path() string { return filepath.Join(r.Dir, fileName) }
 
-// Exists reports whether the database file is there.
+// Exists reports whether the database file is there, and was not removed.
 func (r Replica) Exists() bool {
-	_, err := os.Stat(r.Path())
-	return err == nil
+	_, errFile := os.Stat(r.Path())
+	_, errMark := os.Stat(r.Dir + removedSuffix)
+	return errFile == nil && errMark != nil
 }
 
 // OwnContent returns the directory for content that the replica keeps for itself, whatever the cache evicts.
