@@ -13,6 +13,7 @@ import (
 	"github.com/stardustdb/stardust/internal/gateway/api"
 	"github.com/stardustdb/stardust/internal/gateway/grant"
 	"github.com/stardustdb/stardust/internal/testing/kit"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 func lastRevisionOf(t *testing.T, db *stardust.DB) int64 {
@@ -38,6 +39,9 @@ func TestARequestIsRefusedIfWhatItHasSeenHasChanged(t *testing.T) {
 	} {
 		for _, isGuest := range []bool{false, true} {
 			t.Run(fmt.Sprint(c.route, " after ", c.changed, " guest ", isGuest), func(t *testing.T) {
+				if isGuest {
+					need.NotOnWindows(t, need.NoGuests)
+				}
 				open := func(path string) *stardust.DB {
 					db, err := stardust.Open(path, &stardust.Options{Shared: true, Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}})
 					kit.Must(t, err)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/ignore"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // The database's own side files change with every batch and must not trigger another.
@@ -42,6 +43,7 @@ func TestWatchSkipsWhatTheDatabaseWrites(t *testing.T) {
 }
 
 func TestWatchSkipsADatabaseBehindALinkAndEntersIncludedDirectories(t *testing.T) {
+	need.Ask(t, need.Symlinks)
 	dir, link, rules := t.TempDir(), filepath.Join(t.TempDir(), "link"), new(ignore.Rules)
 	if err := errors.Join(os.Symlink(dir, link), rules.Add("*.d"), rules.Add("!*/")); err != nil {
 		t.Fatal(err)
