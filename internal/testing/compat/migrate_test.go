@@ -113,6 +113,7 @@ func (f *recordedFile) describe(options stardust.Options) (text string, isCurren
 	db, err := f.open(options)
 	must(f.T, err)
 	defer func() { must(f.T, db.Close()) }()
+	access.Engine(db).OnStaleRead.Store(new(func() {})) // like the command, read a live file whose replicate does not run
 	for transaction, err := range db.Tree().Commits(0) {
 		must(f.T, err)
 		text += fmt.Sprintln(transaction.ID, len(transaction.Facts))
