@@ -85,9 +85,10 @@ func TestABucketForgetsAThirdOfAMillionFilesInASmallContainer(t *testing.T) {
 	said := inContainer(t, `
 		export XDG_CACHE_HOME=$PWD/cache
 		url=file://$PWD/bucket
-		mkdir files && head -c 35000000 /dev/urandom | split -b 100 -a 4 - files/
+		mkdir files && mount -t tmpfs none files # a disk can take a quarter of an hour to delete them
+		head -c 35000000 /dev/urandom | split -b 100 -a 4 - files/
 		$stardust create $url && $stardust import $url files /files
-		rm -r files && mkdir files && touch files/last && $stardust import $url files /files --delete
+		find files -type f -delete && touch files/last && $stardust import $url files /files --delete
 		cp -a cache other
 
 		echo 0 >"$group/cgroup.procs"
