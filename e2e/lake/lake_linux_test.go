@@ -99,8 +99,10 @@ func TestALargeFileTakesLittleMemory(t *testing.T) {
 	need.NoRace(t)
 	need.BeforeRelease(t)
 	l := newLab(t)
-	for _, action := range []string{"write", "read"} {
-		t.Log(run(t, l.machine(t, l.endpoint), need.Program(t, need.PythonData), filepath.Join("testdata", "large.py"), action, "1024"))
+	for _, kind := range []string{"noise", "weights"} {
+		for _, action := range []string{"write", "read"} {
+			t.Log(run(t, l.machine(t, l.endpoint), need.Program(t, need.PythonData), filepath.Join("testdata", "large.py"), action, kind, "1024"))
+		}
 	}
 }
 

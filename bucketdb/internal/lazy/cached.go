@@ -65,6 +65,12 @@ func (s cachedSource) Retain(ctx context.Context, c *catalog.Chunk) (read func(c
 	return func(ctx context.Context, data []byte) error { return s.readFrom(ctx, &w.Chunk, w.Locations, data) }, s.f.seemsCached(&w)
 }
 
+// SeemsCached implements payload.CachingUpstream.
+func (s cachedSource) SeemsCached(ctx context.Context, c replica.ChunkRef) bool {
+	found, err := s.f.lookUpLocations(ctx, []replica.ChunkRef{c})
+	return err == nil && s.f.seemsCached(&found[0])
+}
+
 // ReadUnhashed implements payload.CachingUpstream.
 func (s cachedSource) ReadUnhashed(ctx context.Context, c *catalog.Chunk, data []byte) bool {
 	found, err := s.f.lookUpLocations(ctx, []replica.ChunkRef{{Chunk: c.ID, Size: c.Size}})

@@ -6,15 +6,19 @@ import sys
 
 import stardust
 
-action, mebibytes = sys.argv[1], int(sys.argv[2])
+action, kind, mebibytes = sys.argv[1], sys.argv[2], int(sys.argv[3])
 pieces = random.Random(1)
-with stardust.Database("s3://lab/large", create=True) as db, db.open("/model", action[0] + "b") as file:
+# The high bytes of bfloat16 weights have a sign, and few different exponents. Such a file is decompressed when it is read.
+high_bytes = bytes(0x3C + (byte & 0x83) for byte in range(256))
+with stardust.Database("s3://lab/large", create=True) as db, db.open("/" + kind, action[0] + "b") as file:
     for _ in range(mebibytes):
-        piece = pieces.randbytes(1 << 20)
+        piece = bytearray(pieces.randbytes(1 << 20))
+        if kind == "weights":
+            piece[1::2] = piece[1::2].translate(high_bytes)
         if action == "write":
             file.write(piece)
         else:
             assert file.read(len(piece)) == piece
 peak = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss >> 10
-print(f"to {action} {mebibytes} MiB has taken {peak} MiB")
+print(f"to {action} {mebibytes} MiB of {kind} has taken {peak} MiB")
 sys.exit(peak >= 256)

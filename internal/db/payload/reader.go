@@ -447,7 +447,7 @@ func (r *Reader) trackSequentialRead(ctx context.Context, at chunkSpan) {
 	if at.start == 0 || last.end() != at.start {
 		return
 	}
-	if last.row != at.row && s.blockHashes.has(last.row) {
+	if last.row != at.row && r.isEvictedByScan(ctx, last) {
 		if b, ok := s.cache.take(last.row); ok {
 			s.releaseEvicted(b)
 		}
@@ -462,6 +462,17 @@ func (r *Reader) trackSequentialRead(ctx context.Context, at chunkSpan) {
 		start += at.next[count].Size
 	}
 	r.prefetch(ctx, at.next[:count])
+}
+
+// isEvictedByScan reports whether a chunk leaves the cache once a sequential read has passed it. It does if its blocks
+// can be read singly, or if an upstream has it on the disk and the payload would not fit into memory anyway.
+func (r *Reader) isEvictedByScan(ctx context.Context, at chunkSpan) bool {
+	s := r.store
+	if s.blockHashes.has(at.row) {
+		return true
+	}
+	caching := s.cachingUpstream()
+	return caching != nil && r.payload.Size > s.memory.limit && caching.SeemsCached(ctx, catalog.ChunkRef{Chunk: at.row, Size: at.size})
 }
 
 // prefetch loads chunks into the cache in the background, as far as memory allows. It skips chunks that are cached,

@@ -29,6 +29,8 @@ type CachingUpstream interface {
 	// Retain returns a function that reads chunk c like Read, even after a forget has deleted its row. isCached is true
 	// if that will hardly need the bucket.
 	Retain(ctx context.Context, c *catalog.Chunk) (read func(context.Context, []byte) error, isCached bool)
+	// SeemsCached guesses whether a chunk can be read without the bucket.
+	SeemsCached(ctx context.Context, c catalog.ChunkRef) bool
 	// ReadUnhashed fills data with what the cache has of chunk c, and reports whether it has anything. The caller must compare
 	// the bytes with the chunk's digest.
 	ReadUnhashed(ctx context.Context, c *catalog.Chunk, data []byte) bool
