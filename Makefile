@@ -13,7 +13,8 @@ USER_TAGS  := $(patsubst -tags=%,%,$(lastword $(filter -tags=%,$(USER_FLAGS:--%=
 # On a fresh machine, compiling is half of the tests' time (docs/design/testing.md). So they build
 # without DWARF, inline only where that saves more than it costs, and all use the same tags
 # and the position-independent code that the C library needs: each package is compiled once.
-INLINED := std github.com/stardustdb/stardust/... github.com/ncruces/... github.com/klauspost/... golang.org/x/crypto/...
+INLINED := std github.com/ncruces/... github.com/klauspost/... golang.org/x/crypto/... \
+           $(patsubst %,github.com/stardustdb/stardust/internal/%/...,base storage db slatedb testing/noise)
 # With -trimpath, another checkout finds them compiled too.
 QUICK   := -trimpath -tags=invariants$(USER_TAGS:%=,%) '-toolexec=env GOGC=400 GOMEMLIMIT=2GiB' '-gcflags=all=-dwarf=false -l' \
            $(INLINED:%=-gcflags=%=-dwarf=false) $(if $(filter linux/amd64 linux/arm64,$(lastword $(shell $(GO) version))),-buildmode=pie)
@@ -113,10 +114,11 @@ unit serial: export STARDUST_LEFT := $(LEFT)
 # The main packages reach the others through the public interfaces, and each package more costs a link.
 # What takes long or runs other programs is left out, as are the packages that build programs.
 # More packages run at a time than there are cores, so that one computes while another waits.
+# The longest come first, so that none runs alone at the end.
 AT_A_TIME        := $$(($$(getconf _NPROCESSORS_ONLN 2>/dev/null || echo 2) + 2))
 PACKAGES         := ./...
 PROGRAM_PACKAGES := ./bench/... ./cmd/libstardust ./e2e/... ./internal/testing/compat
-MAIN_PACKAGES    := . ./apitest ./apitest/faults ./bucketdb ./cmd/stardust ./gateway/sidecar ./mirror ./mirror/internal/simtest ./slatedb
+MAIN_PACKAGES    := ./bucketdb ./cmd/stardust ./apitest ./gateway/sidecar ./mirror ./apitest/faults ./mirror/internal/simtest ./slatedb .
 unit: PACKAGES := $(MAIN_PACKAGES)
 unit:
 	STARDUST_WITHOUT=programs GOGC=400 $(TEST) -p $(AT_A_TIME) -short $(SKIP_NO_RACE) $$($(GO) list -e $(PACKAGES) | grep -vxF "$$($(GO) list -e $(PROGRAM_PACKAGES))")

@@ -17,6 +17,9 @@ import (
 
 func TestALiveFileMakesWayOnASmallDisk(t *testing.T) {
 	need.Ask(t, need.Mount)
+	if need.Short(t) {
+		t.Skip("it moves many megabytes")
+	}
 	disk := t.TempDir()
 	kit.Must(t, syscall.Mount("tmpfs", disk, "tmpfs", 0, "size=48m"))
 	t.Cleanup(func() { _ = syscall.Unmount(disk, syscall.MNT_DETACH) })

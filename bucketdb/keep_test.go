@@ -509,6 +509,9 @@ func openBounded(t *testing.T) (*DB, *measuring) {
 
 func TestKeepBoundsAFileWhileItIsWritten(t *testing.T) {
 	need.SlowUnderWine(t)
+	if need.Short(t) {
+		t.Skip("it moves many megabytes")
+	}
 	const size, piece = 48 << 20, 32 << 10
 	data := noise.Bytes(1, size)
 	for name, files := range map[string]int{"one file": 1, "many files": size / piece} {

@@ -221,6 +221,9 @@ func TestAScatteredPartOfAnEncryptedBucketCostsLittleAndIsVerified(t *testing.T)
 
 func TestFilesThatFailGiveUpTheirRoomInThePlan(t *testing.T) {
 	need.SlowUnderWine(t)
+	if need.Short(t) {
+		t.Skip("it moves many megabytes")
+	}
 	store, origin, out := newStore(), newDB(t), need.FastDir(t)
 	files := fstest.MapFS{"blocked/large": {Data: noise.Bytes(1, 100<<20)}, "last": {Data: []byte("after all windows")}}
 	must(t, errOf(origin.Tree().Import(t.Context(), files, "/", nil)), errOf(Push(t.Context(), origin, store, nil)))
@@ -235,6 +238,9 @@ func TestFilesThatFailGiveUpTheirRoomInThePlan(t *testing.T) {
 
 func TestTheFirstGCAfterABackupMovesNoContent(t *testing.T) {
 	need.SlowUnderWine(t)
+	if need.Short(t) {
+		t.Skip("it imports thousands of files")
+	}
 	store := &packReads{Store: newStore()}
 	db, err := Open(t.Context(), store, filepath.Join(need.FastDir(t), "db"), &LiveOptions{Database: withObjects(false)})
 	must(t, err)

@@ -240,14 +240,18 @@ func (m *supervised) timeToStart() time.Duration {
 }
 
 func TestAMachineThatIsCutOffKeepsWritingAndCountsAsDeadAfter30Seconds(t *testing.T) {
+	outage := time.Hour
+	if need.Short(t) {
+		outage = 5 * time.Minute
+	}
 	inRollout(t, func(t *testing.T, r *rollout, old *supervised) {
 		old.line.down.Store(true)
 		cut := time.Now()
 		if took := r.newMachine("new").timeToStart(); took < 30*time.Second || took > 36*time.Second {
 			t.Errorf("the new machine has started after %v", took)
 		}
-		wait(time.Hour)
-		if got := old.numbersSince(cut); got < 3600 || old.starts.Load() != 1 {
+		wait(outage)
+		if got := old.numbersSince(cut); got < int(outage/time.Second) || old.starts.Load() != 1 {
 			t.Errorf("the old one has made %d writes in %d starts", got, old.starts.Load())
 		}
 	})

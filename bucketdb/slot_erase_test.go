@@ -112,6 +112,9 @@ func TestAWritersOwnForgetsLeaveItsCacheWithinTheLimit(t *testing.T) {
 }
 
 func TestAnOpenDoesNotWaitForAStalledClone(t *testing.T) {
+	if need.Short(t) {
+		t.Skip("it waits for many seconds of real time")
+	}
 	t.Parallel()
 	m := newSlotMachine(t, 1)
 	m.cache.makeDir()

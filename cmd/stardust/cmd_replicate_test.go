@@ -243,8 +243,10 @@ func TestReplicateCatchesUpOrReplays(t *testing.T) {
 	s.do("mkdir", "db", "ours")
 	s.signal(p, syscall.SIGCONT)
 	s.mustEnd(p, 1, "sh was stopped: ")
-	s.mustRestore("a/\nb/\nours/\ntheirs/\n")
+	s.do("stat", s.url, "ours")
+	// The restart comes first: until then the overtaken machine keeps its claim, for which another would wait 30 seconds.
 	s.mustEnd(s.start("stardust stat db theirs"), 0, "")
+	s.mustRestore("a/\nb/\nours/\ntheirs/\n")
 
 	s.do("mkdir", "db", "unattended")
 	s.mustEnd(other.start("stardust mkdir db later"), 0, "")
